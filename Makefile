@@ -89,7 +89,8 @@ clean: ## remove the build output
 # --- Prerequisites; stamp files make a second run quick -------------------------------------------
 
 # setuptools does not notice changed compiler options by itself.
-FORCE = $(if $(filter setup.py tools/options.py,$?),--force)
+BUILD_SCRIPTS := setup.py tools/optimization.py tools/options.py tools/precompiled.h
+FORCE = $(if $(filter $(BUILD_SCRIPTS),$?),--force)
 
 # Recreate a .venv that was created in another directory, or by a Python that no longer exists.
 ifneq ($(strip $(CHECKOUT)),$(strip $(shell cat .venv/.checkout 2>/dev/null)))
@@ -118,7 +119,7 @@ endif
 	  $(PIP) install --no-build-isolation --no-deps -e .
 	@touch $@
 
-.venv/.compiled: setup.py tools/options.py $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
+.venv/.compiled: $(BUILD_SCRIPTS) $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
 	$(STEP) "Compiling: this takes a minute or two" $(SETUP) build_ext --inplace $(FORCE)
 	@touch $@
 

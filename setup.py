@@ -10,6 +10,7 @@ import subprocess
 import sys
 import sysconfig
 from copy import copy
+from functools import partial
 from glob import glob
 from hashlib import sha256
 from pathlib import Path
@@ -18,7 +19,7 @@ from Cython.Build import Cache, cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
-from tools import cython_checks, options
+from tools import cython_checks, optimization, options
 
 LMDB, NGHTTP2, LLHTTP = "third_party/lmdb/lib", "third_party/nghttp2/lib", "third_party/llhttp"
 ZSTD = "third_party/zstd/lib"
@@ -38,24 +39,17 @@ SANITIZE = ["-fsanitize=address,undefined", "-fno-sanitize-recover=undefined"]
 TRACE = ["CYTHON_TRACE=1", "CYTHON_TRACE_NOGIL=1", "CYTHON_USE_SYS_MONITORING=0"]
 COMPILER = shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")
 IS_GCC = "Free Software Foundation" in subprocess.getoutput(shlex.join([*COMPILER, "--version"]))
-# These modules make many short calls into their C libraries. Link-time inlining saves 15 % per read
-# and adds 5 s of linking. The disabled warning comes from Cython's memory views at link time. Clang
-# would need its own linker for LTO.
-INLINED = ("regatta.base.http2._streams", "regatta.storage._env")
-INLINE = ["-O3", "-flto=auto", "-Wno-stringop-overflow"] if IS_GCC else ["-O3"]
 # Utility code that Cython would otherwise add to every module with a memory view or a function.
 SHARED = "regatta._cyutility"
-# These compile in half the time with -O1 -g0. Reads and Puts are no slower, because their hot spots
-# are in LMDB.
-LIGHT = ("base.measure.", "cli.", "cluster.", "kafka.", "raft.", "storage.")
-# These stay at -O2, because every read passes through them.
-READ_PATH = ("._lookup", "._batch_reader", "._leaders", "._native_counters")
+HEADER = Path("tools/precompiled.h")
+# A quarter of the generated code initializes the modules. It runs once, so it is not optimized.
+RUN_ONCE = ["-DCYTHON_SMALL_CODE=__attribute__((optimize(0)))"] if IS_GCC else []
 # GCC would clear structures with x86's string instructions, which start more slowly than memset.
 # Avoiding them, and the indirect jump of each library call, saves 2 % per read.
 IS_X86_GCC = IS_GCC and platform.machine() == "x86_64"
-TUNED = ["-fno-plt", *(["-mstringop-strategy=libcall"] if IS_X86_GCC else [])]
+TUNED = ["-fno-plt", *RUN_ONCE, *(["-mstringop-strategy=libcall"] if IS_X86_GCC else [])]
 # -g1 (lines and names) is enough for profiles and stack traces. Full -g takes a third longer to
-# compile. So does -O3, which does not speed up reads.
+# compile. tools/optimization.py changes the level for most modules.
 COMPILE, LINK, MACROS = {
     "release": (["-O2", "-g1", "-fvisibility=hidden", *TUNED, *COMMON], ["-O2", "-g1"], []),
     "coverage": (["-O0", "-g1", *COMMON], [], [tuple(macro.split("=")) for macro in TRACE]),
@@ -81,9 +75,10 @@ if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
              "`make build` or `pip install .`")  # fmt: skip
 
 
-# Cython's syntax trees have millions of live nodes. With the default thresholds, garbage collection
-# takes a quarter of its run time.
-gc.set_threshold(50_000, 20, 100)
+# Cython's syntax trees have millions of nodes, and collecting them takes a quarter of its run time.
+# Instead, each worker process exits after a few modules, by when it uses about 350 MB.
+gc.disable()
+MODULES_PER_WORKER = 24
 cython_checks.reject_unknown_attributes()
 # Cython's worker processes must inherit both. Python 3.14 would run this file again in each.
 multiprocessing.set_start_method("fork", force=True)
@@ -120,15 +115,28 @@ def hash_anywhere(path):
 
 
 def translated(sources, shared):
-    """Cythonize the file patterns in *sources*; *shared* names the shared utility module."""
+    """Cythonize the files in *sources*; *shared* names the shared utility module."""
     patterns = [Extension(name, [source], include_dirs=HEADERS, define_macros=MACROS,
                           extra_compile_args=COMPILE, extra_link_args=LINK)
                 for name, source in sources.items()]  # fmt: skip
-    return cythonize(patterns, include_path=["ext"], build_dir=C_FOLDER,
-                     force=ANNOTATE, cache=cache_folder(),
-                     annotate=ANNOTATE, compiler_directives=DIRECTIVES, nthreads=os.cpu_count(),
-                     emit_linenums=PROFILE == "sanitize",
-                     shared_utility_qualified_name=shared)  # fmt: skip
+    translate = partial(cythonize, include_path=["ext"], build_dir=C_FOLDER,
+                        force=ANNOTATE, cache=cache_folder(),
+                        annotate=ANNOTATE, compiler_directives=DIRECTIVES, nthreads=os.cpu_count(),
+                        emit_linenums=PROFILE == "sanitize",
+                        shared_utility_qualified_name=shared)  # fmt: skip
+    step = MODULES_PER_WORKER * os.cpu_count()
+    batches = (patterns[start : start + step] for start in range(0, len(patterns), step))
+    return [extension for batch in batches for extension in translate(batch)]
+
+
+def module_name(path):
+    return ".".join(path.with_suffix("").parts)
+
+
+def cython_sources(package):
+    """Return the .pyx files of a package in ext, by the names of their modules."""
+    paths = sorted(Path("ext", package).glob("**/*.pyx"))
+    return {module_name(path.relative_to("ext")): str(path) for path in paths}
 
 
 def extensions():
@@ -138,14 +146,14 @@ def extensions():
     """
     if "--force" in sys.argv and C_FOLDER:  # Cython's own `force` would bypass its cache
         shutil.rmtree(C_FOLDER, ignore_errors=True)
-    sources = {"*": "ext/regatta/**/*.pyx"}
+    sources = cython_sources("regatta")
     for contract in Path("ext").glob("regatta/**/*.pxd"):
         typed = contract.relative_to("ext").with_suffix(".py")
         if typed.exists() and typed.stem != "__init__":
-            sources[".".join(typed.with_suffix("").parts)] = str(typed)
+            sources[module_name(typed)] = str(typed)
     forget_outdated([source for source in sources.values() if source.endswith(".py")])
     made = translated({**sources, SHARED: "ext/regatta/_cyutility.c"}, SHARED)
-    made += translated({"*": "ext/regatta_client/*.pyx"}, None)  # must work without the server
+    made += translated(cython_sources("regatta_client"), None)  # must work without the server
     for extension in made:
         if extension.name == "regatta.storage._env":
             extension.sources += [f"{LMDB}/mdb.c", f"{LMDB}/midl.c"]
@@ -167,16 +175,9 @@ def extensions():
 
 
 def optimize(extension):
-    name = extension.name
-    if name in INLINED:
-        extension.extra_compile_args = [*COMPILE, *INLINE]
-        extension.extra_link_args = [*LINK, *INLINE]
-    elif name == "regatta.storage._zstd":
-        extension.extra_compile_args = [*COMPILE, "-O3", "-g0"]
-    elif name in (*HTTP2, SHARED) or (
-        name.partition(".")[2].startswith(LIGHT) and not name.endswith(READ_PATH)
-    ):
-        extension.extra_compile_args = [*COMPILE, "-O1", "-g0"]
+    compiling = optimization.compile_options(extension.name, is_gcc=IS_GCC)
+    extension.extra_compile_args = [*COMPILE, *compiling]
+    extension.extra_link_args = [*LINK, *optimization.link_options(extension.name, is_gcc=IS_GCC)]
 
 
 def size_of_sources(extension):
@@ -194,6 +195,24 @@ class BuildEach(build_ext):
         self.parallel = self.parallel or os.cpu_count()
         # Start the slowest first, so that no core is idle while the last one compiles.
         self.extensions.sort(key=size_of_sources, reverse=True)
+
+    def build_extensions(self):
+        if IS_GCC and PROFILE == "release":
+            self.precompile_header([each for each in self.extensions if len(each.sources) == 1])
+        super().build_extensions()
+
+    def precompile_header(self, extensions):
+        """Compile Python.h once for each set of options. GCC chooses the matching result."""
+        header = Path(self.build_temp, HEADER.name)
+        results = header.with_suffix(".h.gch")
+        shutil.rmtree(results, ignore_errors=True)
+        results.mkdir(parents=True)
+        shutil.copy(HEADER, header)
+        command = [*self.compiler.compiler_so, *(f"-I{path}" for path in self.include_dirs)]
+        for number, flags in enumerate({tuple(each.extra_compile_args) for each in extensions}):
+            subprocess.run([*command, *flags, header, "-o", results / str(number)], check=True)
+        for extension in extensions:
+            extension.extra_compile_args = [*extension.extra_compile_args, "-include", str(header)]
 
     def run(self):
         super().run()

@@ -144,7 +144,7 @@ SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http1 tests/unit/b
   tests/unit/storage/test_journal.py tests/unit/storage/test_replay.py tests/unit/tables/kv/test_read.py \
   tests/integration/python_client/test_calls.py
 
-build/.sanitized: setup.py tools/options.py $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
+build/.sanitized: $(BUILD_SCRIPTS) $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
 	$(STEP) "Compiling with sanitizers: this takes a few minutes" env REGATTA_BUILD=sanitize $(SETUP) build $(FORCE) \
 	  --build-lib build/sanitize --build-temp build/sanitize-objects
 	@touch $@

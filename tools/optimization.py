@@ -1,0 +1,53 @@
+"""Chooses how much the C compiler optimizes each module of a release build.
+
+Compile time doubles from the lowest level to -O2, and most modules spend their time in LMDB or in
+Python. So a module gets more only if a profile shows it. After a change, compare the reads and the
+Puts with `python -m bench.load.checkouts`.
+"""
+
+# These make many short calls into their C libraries. Link-time inlining saves 15 % per read.
+INLINED = ("base.http2._streams", "storage._env")
+ZSTD = "storage._zstd"
+# C code through which every read or Put passes. -O3 would not speed it up.
+REQUEST_PATH = (
+    *("base.http1.", "base.http2._frame_checks", "base.http2._memory", "base.http2._stream"),
+    *("base.wire._checksum", "base.wire._command", "base.wire._flat_json", "base.wire._json"),
+    *("base.wire._key_values", "base.wire._snappy", "etcd._handler", "etcd._reads", "server.api."),
+    *("storage._batch_reader", "storage._lookup", "tables.kv._node_handler", "tables.kv._read"),
+    *("tables.kv._request", "tables.kv._write_request"),
+)
+# The rest of a Put, which gets all of -O1.
+WRITE_PATH = (
+    *(f"cluster.replica.{name}" for name in ("_pending", "driver", "ready", "replica")),
+    *("raft._core", "raft._log", "raft._message", "raft._stable"),
+    *("storage._pairs", "storage._recorder", "storage._state_machine"),
+)
+# These mostly handle Python objects. Inlining Cython's helpers would add a seventh to the build.
+NOT_INLINED = ("_cyutility", "cluster.", "kafka.decoding.", "raft.")
+# The slowest passes of GCC's -O1, which gain little in generated code.
+SLOW_PASSES = ("thread-jumps", "tree-bit-ccp", "tree-dominator-opts", "tree-pta")
+
+
+def link_options(module: str, *, is_gcc: bool) -> list[str]:
+    """Return a module's options for both the compiler and the linker."""
+    if module.partition(".")[2] not in INLINED:
+        return []
+    # Clang would need its own linker. The warning comes from Cython's memory views.
+    return ["-O3", "-flto=auto", "-Wno-stringop-overflow"] if is_gcc else ["-O3"]
+
+
+def compile_options(module: str, *, is_gcc: bool) -> list[str]:
+    """Return the options that follow -O2 -g1 for a module."""
+    name = module.partition(".")[2]
+    if name in INLINED:
+        return link_options(module, is_gcc=is_gcc)
+    if name == ZSTD:
+        return ["-O3", "-g0"]
+    if name.startswith(REQUEST_PATH):
+        return []
+    options = ["-O1", "-g0"]
+    if name not in WRITE_PATH and is_gcc:
+        options += [f"-fno-{slow_pass}" for slow_pass in SLOW_PASSES]
+        if name.startswith(NOT_INLINED):
+            options += ["-DCYTHON_INLINE=__attribute__((unused))"]
+    return options
