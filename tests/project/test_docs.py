@@ -49,7 +49,7 @@ USER_PAGES = [
 ]
 MANUAL = [*USER_PAGES, *sorted((ROOT / "docs/internals").glob("*.md"))]
 # The pages that may mention old versions.
-ABOUT_VERSIONS = ("upgrading.md", "performance.md", "console.md")
+ABOUT_VERSIONS = ("upgrading.md", "performance.md")
 RELEASES = re.findall(r"^## (\d+\.\d+)\.", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
 OLD = "|".join(map(re.escape, RELEASES[1:]))
 # A number with a unit is a measurement. An earlier version "of" something else is a key's.
