@@ -192,14 +192,15 @@ cdef inline const char *check_pair(Slice pair, const Spec *spec, uint64_t number
     return NULL
 
 
-cdef inline const char *check_range(Slice answer, const Spec *spec, uint32_t number) noexcept nogil:
+cdef inline const char *check_range(Slice response, const Spec *spec,
+                                    uint32_t number) noexcept nogil:
     """Return a description of the error in a RangeResponse, or NULL."""
     cdef uint64_t wanted = spec.pair_count if spec.pair_count else 1
     cdef uint64_t count = 0, counted = 0
     cdef uint32_t first = 2 if spec.etcd else 3     # the first field number after the header
     cdef const char *fault
     cdef Field field
-    cdef int code = field_next(&answer, &field)
+    cdef int code = field_next(&response, &field)
     while code > 0:
         if field.kind == KIND_BYTES and field.number == first:
             fault = check_pair(field.bytes, spec, number + count)
@@ -210,7 +211,7 @@ cdef inline const char *check_range(Slice answer, const Spec *spec, uint32_t num
             return b"truncated range"
         elif field.kind == KIND_VARINT and field.number == first + 2:
             counted = field.value
-        code = field_next(&answer, &field)
+        code = field_next(&response, &field)
     if code < 0:
         return b"malformed message"
     if count != wanted or counted != wanted:
@@ -218,11 +219,11 @@ cdef inline const char *check_range(Slice answer, const Spec *spec, uint32_t num
     return NULL
 
 
-cdef inline const char *check_put(Slice answer) noexcept nogil:
+cdef inline const char *check_put(Slice response) noexcept nogil:
     """Return a description of the error in a PutResponse, or NULL. It must have a revision."""
     cdef Field field
     cdef Slice header
-    if field_next(&answer, &field) != 1 or field.number != 1 or field.kind != KIND_BYTES:
+    if field_next(&response, &field) != 1 or field.number != 1 or field.kind != KIND_BYTES:
         return b"missing header"
     header = field.bytes
     while field_next(&header, &field) == 1:

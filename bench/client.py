@@ -118,11 +118,11 @@ def took_us(runner: asyncio.Runner, call: Callable, repeats: int, key_count: int
 
     began_s = time.perf_counter()
     if inspect.iscoroutinefunction(call):
-        answers = runner.run(awaited())
+        responses = runner.run(awaited())
     else:
-        answers = [call(keys) for _ in range(repeats)]
+        responses = [call(keys) for _ in range(repeats)]
     took_s = time.perf_counter() - began_s
-    if any(values not in (None, VALUES[:key_count]) for values in answers):
+    if any(values not in (None, VALUES[:key_count]) for values in responses):
         raise ProgramError(f"{call.__qualname__} returned wrong values")
     return took_s * 1e6 / repeats / key_count
 

@@ -150,7 +150,7 @@ class Measures:
             client.forget()
             before_s = self._cpu_s()
             took_s = client.run(max(2 * RENEWAL_S * self._scale, 0.5))
-            found = client.answered / took_s, (self._cpu_s() - before_s) / took_s
+            found = client.responded / took_s, (self._cpu_s() - before_s) / took_s
             client.finish(TIMEOUT_S)
         return found
 
@@ -170,7 +170,7 @@ class Measures:
                 (busy, alone), lambda: bool(self._read(b"end-", b"end.", limit=1).kvs)
             )
             took_s = time.monotonic() - end_s
-            entries = self._next_revision() - 1 - first - busy.answered - alone.answered
+            entries = self._next_revision() - 1 - first - busy.responded - alone.responded
         say(f"{count:,} keys that expire together are deleted after {took_s:.1f} s")
         for shape, before, meanwhile in zip((BUSY, ALONE), before_ms, meanwhile_ms, strict=True):
             say(
@@ -258,7 +258,7 @@ class Measures:
             with self._client(family, 1, shape, method=method) as client:
                 took_s = client.run(max(5 * self._scale, 0.2))
                 client.finish(TIMEOUT_S)
-                steps, calls = client.answered - client.refused, client.answered
+                steps, calls = client.responded - client.refused, client.responded
             found = int(self._read(family + b"%012d" % 0).kvs[0].value)
             if found != steps:
                 raise ProgramError(f"{method}: {steps} increments acknowledged, {found} applied")
@@ -306,7 +306,7 @@ def main() -> int:
                     kv = KV(channel)
                     kv.put(PutRequest(table=pairs.TABLE, key=b"first"))
                     getattr(Measures(server, kv, given.scale), name)()
-            except (ProgramError, client_module().WrongAnswer) as error:
+            except (ProgramError, client_module().WrongResponse) as error:
                 print(f"{name}: {error}", file=sys.stderr)
                 return 1
     return 0

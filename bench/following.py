@@ -43,8 +43,8 @@ def far_away(port: int, delay_s: float) -> Iterator[int]:
             loop.call_later(delay_s, writer.write, piece)
 
     async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        answers, called = await asyncio.open_connection("127.0.0.1", port)
-        await asyncio.gather(pump(reader, called), pump(answers, writer), return_exceptions=True)
+        responses, called = await asyncio.open_connection("127.0.0.1", port)
+        await asyncio.gather(pump(reader, called), pump(responses, writer), return_exceptions=True)
 
     loop = asyncio.new_event_loop()
     server = loop.run_until_complete(asyncio.start_server(carry, "127.0.0.1", 0))
@@ -196,7 +196,7 @@ class Measures:
             follower, here = self._follower()
             while not has_all(here):
                 time.sleep(0.2)
-            took_s, rate = time.monotonic() - begun_s, load.answered
+            took_s, rate = time.monotonic() - begun_s, load.responded
         self._wait_until_equal(here)
         if "restored or reset" in follower.stderr or "no longer known" in follower.stderr:
             raise ProgramError(f"the initial copy restarted:\n{follower.stderr}")

@@ -124,18 +124,18 @@ def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], i
 
     def exchange() -> int:
         nonlocal output_bytes
-        answered = 0
+        responded = 0
         while piece := client.data_to_send():  # repeat for the client's window updates
             pieces.append(piece)
             session.receive(piece)
             while output := session.output(1 << 20):
                 output_bytes += len(output)
                 client.receive_data(output)
-            answered += sum(
+            responded += sum(
                 type(event) is ngh2.TrailersReceived and event.headers == ((b"grpc-status", b"0"),)
                 for event in client.events()
             )
-        return answered
+        return responded
 
     exchange()
     chance = random.Random(1)
@@ -147,8 +147,8 @@ def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], i
             stream = client.send_request(headers)
             prefix = bytes([arguments.snappy]) + len(message).to_bytes(4, "big")
             client.send_data(stream, prefix + message, end_stream=True)
-        answered = exchange()
-        assert answered == arguments.streams, f"{answered} of {arguments.streams} succeeded"
+        responded = exchange()
+        assert responded == arguments.streams, f"{responded} of {arguments.streams} succeeded"
     session.close()
     return handler, pieces, output_bytes
 
@@ -186,12 +186,12 @@ def main() -> None:
     requests = arguments.batches * arguments.streams
     best = min(replay(handler, pieces, output_bytes) for _ in range(rounds)) / requests
     print(f"streams={arguments.streams}: {best * 1e9:.0f} ns/request, {1 / best:,.0f} requests/s")
-    answer_bytes = output_bytes // requests
-    if answer_bytes > 1024:
-        copy_s = min(copy(answer_bytes) for _ in range(rounds))
+    response_bytes = output_bytes // requests
+    if response_bytes > 1024:
+        copy_s = min(copy(response_bytes) for _ in range(rounds))
         print(
-            f"  {answer_bytes:,} bytes per response, {answer_bytes / best / 1e9:.2f} GB/s; "
-            f"copying them {copy_s * 1e9:,.0f} ns, {answer_bytes / copy_s / 1e9:.2f} GB/s"
+            f"  {response_bytes:,} bytes per response, {response_bytes / best / 1e9:.2f} GB/s; "
+            f"copying them {copy_s * 1e9:,.0f} ns, {response_bytes / copy_s / 1e9:.2f} GB/s"
         )
 
 

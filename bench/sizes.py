@@ -268,7 +268,7 @@ def main() -> int:
         parser.error(f"unknown row {unknown[0]!r}; choose from {', '.join(ROWS)}")
     if min(given.scale, given.rounds, given.starts) <= 0:
         parser.error("--scale, --rounds and --starts must be positive")
-    errors = ProgramError, client_module().WrongAnswer, grpc.RpcError
+    errors = ProgramError, client_module().WrongResponse, grpc.RpcError
     os.sched_setaffinity(0, {LOAD_CPU})
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     print(machine())

@@ -134,7 +134,7 @@ class Broker(Program):
         if not self._properties_path.exists():
             self._format()
         self._run("kafka.Kafka", str(self._properties_path))
-        self._wait_until_it_answers()
+        self._wait_until_it_responds()
 
     def pause(self) -> None:
         """Pause the process. Its connections stay open but get no responses."""
@@ -181,7 +181,7 @@ class Broker(Program):
         if self.wait_for_end(TIMEOUT_S) != 0:
             raise ProgramError(f"cannot format the broker's storage:\n{self.stderr}")
 
-    def _wait_until_it_answers(self) -> None:
+    def _wait_until_it_responds(self) -> None:
         def responds() -> bool:
             if not self.is_running():
                 raise ProgramError(f"the broker exited while starting:\n{self.stderr}")

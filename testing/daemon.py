@@ -150,10 +150,10 @@ class Server(Program):
         with self.channel() as channel:
             check = unary(channel, "grpc.health.v1.Health", "Check", health_pb2.HealthCheckResponse)
             try:
-                answer = check(health_pb2.HealthCheckRequest(), timeout=2)
+                response = check(health_pb2.HealthCheckRequest(), timeout=2)
             except grpc.RpcError:
                 return False
-        return bool(answer.status == health_pb2.HealthCheckResponse.SERVING)
+        return bool(response.status == health_pb2.HealthCheckResponse.SERVING)
 
     def restart(self) -> int:
         """Stop and start on the same port and directories; return the exit code of the stop."""
@@ -245,12 +245,12 @@ class Daemon(Server):
         return sorted(path.parent for path in self.directory.rglob("data.mdb"))
 
 
-def unary(channel: Any, service: str, method: str, answer: type) -> Any:
-    """Return a callable for a unary method; *answer* is the class of its response."""
+def unary(channel: Any, service: str, method: str, response: type) -> Any:
+    """Return a callable for a unary method; *response* is the class of its response."""
     return channel.unary_unary(
         f"/{service}/{method}",
         request_serializer=lambda message: message.SerializeToString(),
-        response_deserializer=answer.FromString,  # type: ignore[attr-defined]
+        response_deserializer=response.FromString,  # type: ignore[attr-defined]
     )
 
 

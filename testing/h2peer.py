@@ -53,7 +53,7 @@ def exchange(client: Client | _calls.Session, session: Session) -> None:
 
 
 @dataclass
-class Answer:
+class Response:
     """The response that the client has received on one stream."""
 
     headers: dict[bytes, bytes] = field(default_factory=dict)
@@ -101,7 +101,7 @@ class Peer:
         reads_by_itself: bool = True,
     ) -> None:
         self.calls: list[Call] = []
-        self.answers: dict[int, Answer] = {}
+        self.responses: dict[int, Response] = {}
         self.events: list[ngh2.Event] = []
         self.output_asks = 0
         self.session = Session(handler, on_call or self.calls.append, self.note_output)
@@ -125,7 +125,7 @@ class Peer:
             stream_id = self.client.send_request(headers)
             if body:
                 self.client.send_data(stream_id, body, end_stream=end)
-        self.answers[stream_id] = Answer()
+        self.responses[stream_id] = Response()
         return stream_id
 
     def exchange(self, bytes_max: int = 1 << 20) -> None:
@@ -146,22 +146,24 @@ class Peer:
             self.events.append(event)
             match event:
                 case ngh2.ResponseReceived(stream_id, headers):
-                    self.answers[stream_id].headers.update(headers)
-                    self.answers[stream_id].date = self.answers[stream_id].headers.pop(b"date", b"")
+                    self.responses[stream_id].headers.update(headers)
+                    self.responses[stream_id].date = self.responses[stream_id].headers.pop(
+                        b"date", b""
+                    )
                 case ngh2.DataReceived(stream_id, data):
-                    self.answers[stream_id].body += data
+                    self.responses[stream_id].body += data
                 case ngh2.TrailersReceived(stream_id, headers):
-                    self.answers[stream_id].trailers.update(headers)
+                    self.responses[stream_id].trailers.update(headers)
                 case ngh2.StreamReset(stream_id, error_code):
-                    self.answers[stream_id].reset_code = error_code
+                    self.responses[stream_id].reset_code = error_code
                 case ngh2.StreamClosed(stream_id):
-                    self.answers[stream_id].closed = True
+                    self.responses[stream_id].closed = True
 
-    def ask(self, body: bytes = b"", headers: Headers | None = None) -> Answer:
+    def ask(self, body: bytes = b"", headers: Headers | None = None) -> Response:
         """Send one complete request and return its response."""
         stream_id = self.send(body, headers)
         self.exchange()
-        return self.answers[stream_id]
+        return self.responses[stream_id]
 
 
 @contextmanager

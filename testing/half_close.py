@@ -9,7 +9,7 @@ from typing import TypeVar
 
 import ngh2
 
-from testing.h2peer import Answer, Headers
+from testing.h2peer import Headers, Response
 from testing.waiting import TIMEOUT_S
 
 Result = TypeVar("Result")
@@ -87,24 +87,24 @@ class Http2Requests:
         self._client = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration())
         self._client.initiate_connection({4: window})  # SETTINGS_INITIAL_WINDOW_SIZE
         self._client.set_local_window_size(WINDOW_BYTES)
-        self._answers: dict[int, Answer] = {}
+        self._responses: dict[int, Response] = {}
         for headers, body in requests:
             stream_id = self._client.send_request(headers)
             self._client.send_data(stream_id, body, end_stream=True)
-            self._answers[stream_id] = Answer()
+            self._responses[stream_id] = Response()
         self.data = b"".join(iter(self._client.data_to_send, b""))
 
-    def answers(self, received: bytes) -> list[Answer]:
+    def responses(self, received: bytes) -> list[Response]:
         """Return the responses in all that the server has sent."""
         self._client.receive_data(received)
         for event in self._client.events():
             match event:
                 case ngh2.ResponseReceived(stream_id, headers):
-                    self._answers[stream_id].headers.update(headers)
+                    self._responses[stream_id].headers.update(headers)
                 case ngh2.DataReceived(stream_id, data):
-                    self._answers[stream_id].body += data
+                    self._responses[stream_id].body += data
                 case ngh2.TrailersReceived(stream_id, headers):
-                    self._answers[stream_id].trailers.update(headers)
+                    self._responses[stream_id].trailers.update(headers)
                 case ngh2.StreamClosed(stream_id):
-                    self._answers[stream_id].closed = not event.error_code
-        return list(self._answers.values())
+                    self._responses[stream_id].closed = not event.error_code
+        return list(self._responses.values())

@@ -65,8 +65,8 @@ def call_members(node: Daemon, method: str, request: Message) -> MembersResponse
     """Call a method of regatta.v1.Members that returns a MembersResponse."""
     with node.channel() as channel:
         call = unary(channel, "regatta.v1.Members", method, MembersResponse)
-        answer: MembersResponse = call(request, timeout=10)
-        return answer
+        response: MembersResponse = call(request, timeout=10)
+        return response
 
 
 def hash_of(node: Daemon, timeout_s: float = 10.0) -> int:

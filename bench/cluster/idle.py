@@ -47,8 +47,8 @@ def write_all(node: Daemon, count: int) -> int:
 
 def syncs_of(node: Daemon) -> float:
     """Return how often a node has synced its log."""
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=10) as answer:
-        lines = answer.read().decode().splitlines()
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=10) as response:
+        lines = response.read().decode().splitlines()
     return sum(float(line.rpartition(" ")[2]) for line in lines if line.startswith(SYNCS))
 
 

@@ -68,8 +68,8 @@ class EtcdNode(Server):
         context = create_default_context(cafile=str(self.certificate.certificate_path))
         url = f"https://localhost:{self.http_port}/metrics"
         try:
-            with urllib.request.urlopen(url, context=context, timeout=5) as answer:
-                return b"\netcd_server_is_leader 1" in answer.read()
+            with urllib.request.urlopen(url, context=context, timeout=5) as response:
+                return b"\netcd_server_is_leader 1" in response.read()
         except OSError:
             return False
 

@@ -107,7 +107,7 @@ def main() -> int:
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     calls_module()
-    wrong_answer = client_module().WrongAnswer
+    wrong_response = client_module().WrongResponse
     os.sched_setaffinity(0, {CLIENT_CORE})
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     print_head(rows, given)
@@ -115,7 +115,7 @@ def main() -> int:
     for row in rows:
         try:
             ROWS[row](given)
-        except (ProgramError, wrong_answer, OSError) as error:
+        except (ProgramError, wrong_response, OSError) as error:
             print(f"bench.etcd: {row}: {error}", file=sys.stderr)
             exit_code = 1
     return exit_code

@@ -9,7 +9,7 @@ from bench.etcd.options import Options
 from bench.etcd.servers import RANGE, TXN, Store, calls_module, expect, started
 from bench.etcd.turns import Turn, at_least, at_most, cpu_us, measure, rate, report
 from bench.history.nodes import shuffled
-from bench.load.drive import ANSWER_TIMEOUT_S
+from bench.load.drive import RESPONSE_TIMEOUT_S
 from bench.load.pairs import Family
 from regatta.etcd.pb import rpc_pb2 as pb
 from testing.program import ProgramError
@@ -21,8 +21,8 @@ def send(client: Any, seconds: float) -> int:
     """Run a load client for one turn; return the number of requests."""
     client.forget()
     client.run(seconds)
-    client.finish(ANSWER_TIMEOUT_S)
-    return int(client.answered)
+    client.finish(RESPONSE_TIMEOUT_S)
+    return int(client.responded)
 
 
 def measure_simple(given: Options, *, puts: bool) -> list[list[Turn]]:

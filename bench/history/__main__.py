@@ -66,7 +66,7 @@ def main() -> int:
     if not {SERVER_CPU, LOAD_CPU} <= os.sched_getaffinity(0):
         print(f"history: needs CPUs {SERVER_CPU} and {LOAD_CPU}", file=sys.stderr)
         return 2
-    wrong_answer = client_module().WrongAnswer
+    wrong_response = client_module().WrongResponse
     os.sched_setaffinity(0, {LOAD_CPU})
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     print(f"{machine()}; TLS, {given.shape[0]}x{given.shape[1]}, 100-byte values")
@@ -74,7 +74,7 @@ def main() -> int:
         print()
         try:
             ROWS[row](given)
-        except (ProgramError, wrong_answer, grpc.RpcError, OSError) as error:
+        except (ProgramError, wrong_response, grpc.RpcError, OSError) as error:
             print(f"history: {row}: {error}", file=sys.stderr)
             return 1
     return 0

@@ -7,7 +7,7 @@ from typing import Any
 from bench.history.nodes import TIMEOUT_S, Node, Servers, family_of, items_of, shuffled
 from bench.history.options import Options
 from bench.history.turns import verdict
-from bench.load.drive import ANSWER_TIMEOUT_S
+from bench.load.drive import RESPONSE_TIMEOUT_S
 from bench.load.pairs import Family
 from regatta.pb.regatta_pb2 import RollbackRequest
 from testing import processes
@@ -53,7 +53,7 @@ def changed(family: Family) -> Iterator[tuple[bytes, bytes]]:
 
 def roll_back(node: Node, revision: int, count: int, client: Any, load_name: str) -> str:
     """Roll back *count* keys while *client* continues its load; return a row of the table."""
-    client.finish(ANSWER_TIMEOUT_S)
+    client.finish(RESPONSE_TIMEOUT_S)
     before_s = client.latency_s(0.99)
     client.forget()
     cpu_s, begun_s = processes.tree_cpu_s(node.daemon.process_id), time.monotonic()
@@ -64,7 +64,7 @@ def roll_back(node: Node, revision: int, count: int, client: Any, load_name: str
     client.run(POLL_S)
     while not ended_s:
         client.run(POLL_S)
-    client.finish(ANSWER_TIMEOUT_S)
+    client.finish(RESPONSE_TIMEOUT_S)
     cpu_s = processes.tree_cpu_s(node.daemon.process_id) - cpu_s
     response, took_s, during_s = call.result(), ended_s[0] - begun_s, client.latency_s(0.99)
     if response.changed != count:

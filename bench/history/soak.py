@@ -77,8 +77,8 @@ def soak(given: Options) -> None:
             cpu_s = processes.tree_cpu_s(node.daemon.process_id) - cpu_s
             usages.append(usage := Usage.of(node))
             print(
-                f"| {time.monotonic() - begun_s:.0f} | {client.answered / took_s:,.0f} "
-                f"| {cpu_s / client.answered * 1e6:.1f} | {client.latency_s(0.99) * 1e3:.1f} "
+                f"| {time.monotonic() - begun_s:.0f} | {client.responded / took_s:,.0f} "
+                f"| {cpu_s / client.responded * 1e6:.1f} | {client.latency_s(0.99) * 1e3:.1f} "
                 f"| {client.latency_max_s * 1e3:.0f} | {usage.history:,.1f} "
                 f"| {time.time() - node.history(pairs.TABLE).oldest_time_ms / 1e3:.0f} "
                 f"| {usage.data:,.1f} | {usage.other_files:,.1f} | {usage.anonymous:,.1f} "

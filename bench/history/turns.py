@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from statistics import median
 from typing import Any
 
-from bench.load.drive import ANSWER_TIMEOUT_S
+from bench.load.drive import RESPONSE_TIMEOUT_S
 from bench.load.turns import TURN_S
 from testing import processes
 from testing.daemon import Server
@@ -30,8 +30,8 @@ def sending(server: Server, client: Any) -> Load:
     def take_turn() -> int:
         client.forget()
         client.run(TURN_S)
-        client.finish(ANSWER_TIMEOUT_S)
-        return int(client.answered)
+        client.finish(RESPONSE_TIMEOUT_S)
+        return int(client.responded)
 
     return server, take_turn
 

@@ -67,7 +67,7 @@ def parse_arguments() -> tuple[list[str], Options]:
 def main() -> int:
     """Run the benchmark and return the exit code: 1 if any response was wrong."""
     rows, given = parse_arguments()
-    errors = ProgramError, client_module().WrongAnswer, grpc.RpcError, subprocess.SubprocessError
+    errors = ProgramError, client_module().WrongResponse, grpc.RpcError, subprocess.SubprocessError
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     print(f"{machine()}; {'TLS' if given.tls else 'plain text'}")
     for row in rows:

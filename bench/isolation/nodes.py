@@ -133,8 +133,8 @@ class Node(Daemon):
         with closing(module.Client("127.0.0.1", self.port, calls, **options)) as client:
             took_s = client.run(TIMEOUT_S, len(numbers))
             client.finish(TIMEOUT_S)
-            if client.answered != len(numbers):
-                raise ProgramError(f"only {client.answered:,} responses in {took_s:.0f} s")
+            if client.responded != len(numbers):
+                raise ProgramError(f"only {client.responded:,} responses in {took_s:.0f} s")
         return float(len(numbers) / took_s)
 
     @property

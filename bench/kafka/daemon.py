@@ -53,8 +53,8 @@ class TopicDaemon(Daemon):
 
     def metric(self, name: str) -> dict[str, float]:
         """Return the values of a metric, keyed by their label strings."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.rest_port}/metrics") as answer:
-            text = answer.read().decode()
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.rest_port}/metrics") as response:
+            text = response.read().decode()
         found = re.findall(rf"^{name}(\{{.*?\}})? (\S+)$", text, re.M)
         return {labels: float(value) for labels, value in found}
 
@@ -99,8 +99,8 @@ class TopicDaemon(Daemon):
 
             def read(key: bytes) -> bytes | None:
                 request = RangeRequest(table=table.encode(), key=key)
-                answer = call(request, timeout=CALL_TIMEOUT_S)
-                return answer.kvs[0].value if answer.kvs else None
+                response = call(request, timeout=CALL_TIMEOUT_S)
+                return response.kvs[0].value if response.kvs else None
 
             return topics.digest(record_count, read)
 

@@ -42,7 +42,7 @@ def test_decompression_bomb_is_rejected_quickly(
     stream = both.send(frame(packed, flags=1), encoded_by(coding, path))
     settle(both)
     assert time.process_time() - begun_s < 1
-    assert both.answers[stream].status == Code.RESOURCE_EXHAUSTED
+    assert both.responses[stream].status == Code.RESOURCE_EXHAUSTED
 
 
 @pytest.mark.parametrize("path", PATHS)

@@ -25,7 +25,7 @@ def test_txn_with_maximum_operations_is_validated_quickly() -> None:
     request = TxnBytes(allowed)
     request.check()
     assert len(request.command(0)) > len(allowed)
-    assert request.answer_bytes_max == 0
+    assert request.response_bytes_max == 0
     with pytest.raises(InvalidArgument):
         TxnBytes(refused)
     assert time.thread_time() - begun_s < 0.02

@@ -57,7 +57,7 @@ cdef struct Slot:                   # holds one request in flight
     uint8_t *request
     size_t request_size
     size_t sent
-    Buffer answer
+    Buffer response
     Seen seen                       # last known state of the counter, for compare-and-swap
 
 cdef struct Connection:
@@ -86,9 +86,9 @@ cdef struct Load:
     uint64_t next_ns                # when the open loop's next request is due
     uint32_t next_connection
     uint64_t left                   # requests that may still start
-    uint64_t answered
+    uint64_t responded
     uint64_t refused                # compare-and-swaps that lost to another writer
-    uint64_t answer_bytes           # size of the response messages as received
+    uint64_t response_bytes         # size of the response messages as received
     uint64_t under_way
     uint64_t latency_sum_ns
     uint64_t latency_max_ns
@@ -138,7 +138,7 @@ cdef int on_header(nghttp2_session *session, const nghttp2_frame *frame, const u
 cdef int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data,
                  size_t size, void *user) noexcept nogil:
     cdef Slot *slot = <Slot *>nghttp2_session_get_stream_user_data(session, stream)
-    if slot != NULL and buffer_append(&slot.answer, data, size) < 0:
+    if slot != NULL and buffer_append(&slot.response, data, size) < 0:
         return NGHTTP2_ERR_CALLBACK_FAILURE
     return 0
 
@@ -151,30 +151,30 @@ cdef int on_close(nghttp2_session *session, int32_t stream, uint32_t error, void
     cdef uint64_t latency_ns
     if slot == NULL:
         return 0
-    fault = check_answer(load, slot)
+    fault = check_response(load, slot)
     if fault != NULL:
         fail_call(load, fault, slot)
     latency_ns = load.loop.now_ns - slot.due_ns
     load.latencies[bucket_of(latency_ns)] += 1
     load.latency_sum_ns += latency_ns
     load.latency_max_ns = max(load.latency_max_ns, latency_ns)
-    load.answered += 1
-    load.answer_bytes += slot.answer.size
+    load.responded += 1
+    load.response_bytes += slot.response.size
     load.under_way -= 1
     slot.next, connection.free = connection.free, slot
     connection.free_count += 1
     return 0
 
 
-cdef const char *check_answer(Load *load, Slot *slot) noexcept nogil:
+cdef const char *check_response(Load *load, Slot *slot) noexcept nogil:
     """Return a description of the error in a response, or NULL."""
     cdef Slice message
-    cdef const uint8_t *at = slot.answer.data
+    cdef const uint8_t *at = slot.response.data
     if slot.status != 0:
         return b"request failed"
-    if slot.answer.size < PREFIX_BYTES:
+    if slot.response.size < PREFIX_BYTES:
         return b"missing message"
-    message.data, message.size = at + PREFIX_BYTES, slot.answer.size - PREFIX_BYTES
+    message.data, message.size = at + PREFIX_BYTES, slot.response.size - PREFIX_BYTES
     if message.size != message_size(at):
         return b"not exactly one message"
     if at[0] == 1:
@@ -216,7 +216,7 @@ cdef void begin_call(Connection *connection, uint64_t due_ns) noexcept nogil:
     connection.free_count -= 1
     slot.number, slot.status, slot.sent, slot.due_ns = load.numbers[load.position], -1, 0, due_ns
     load.position = load.position + 1 if load.position + 1 < load.number_count else 0
-    slot.answer.size = 0
+    slot.response.size = 0
     is_write = slot.number & WRITE != 0
     if load.spec.snappy:
         head += SNAPPY_OVERHEAD_BYTES
@@ -360,11 +360,11 @@ cdef void step(Loop *loop) noexcept nogil:
 
 # --- Python interface --------------------------------------------------------
 
-class WrongAnswer(Exception):
+class WrongResponse(Exception):
     """A request failed, or its response was wrong."""
 
 
-class Unimplemented(WrongAnswer):
+class Unimplemented(WrongResponse):
     """The server has no such method or encoding."""
 
 
@@ -508,7 +508,7 @@ cdef class Client:
         """Send requests for *seconds*, or until *calls_max* of them have completed.
 
         Return the elapsed seconds. Requests in flight at the end carry over to the next run.
-        Raises WrongAnswer, after which the client is unusable.
+        Raises WrongResponse, after which the client is unusable.
         """
         cdef Load *load = self.load
         cdef uint64_t start_ns = start_run(&load.loop)
@@ -527,27 +527,27 @@ cdef class Client:
         """Wait up to *seconds* for the responses to all requests in flight."""
         self.run(seconds, 0)
         if self.load.under_way:
-            raise WrongAnswer(f"no response to {self.load.under_way} requests after {seconds} s")
+            raise WrongResponse(f"no response to {self.load.under_way} requests after {seconds} s")
 
     cdef object raise_fault(self):
         cdef Load *load = self.load
         if load.loop.fault == CUT or load.fault_number == 0 and load.fault_status < 0:
-            raise WrongAnswer(load.loop.fault.decode())
+            raise WrongResponse(load.loop.fault.decode())
         what = "Put" if load.fault_number & WRITE else "Range"
         status = f"grpc-status {load.fault_status}" if load.fault_status >= 0 else "no grpc-status"
-        raise (Unimplemented if load.fault_status == UNIMPLEMENTED else WrongAnswer)(
+        raise (Unimplemented if load.fault_status == UNIMPLEMENTED else WrongResponse)(
             f"{what} of {load.fault_number & ~WRITE}: {load.loop.fault.decode()}, {status}")
 
     def forget(self):
         """Reset the statistics."""
         cdef Load *load = self.load
-        load.answered = load.refused = load.answer_bytes = load.latency_sum_ns = load.latency_max_ns = 0
+        load.responded = load.refused = load.response_bytes = load.latency_sum_ns = load.latency_max_ns = 0
         memset(load.latencies, 0, sizeof(load.latencies))
 
     @property
-    def answered(self):
+    def responded(self):
         """The number of responses, all of them verified."""
-        return self.load.answered
+        return self.load.responded
 
     @property
     def refused(self):
@@ -564,13 +564,13 @@ cdef class Client:
         self.load.spec.ttl_ms = ttl_ms
 
     @property
-    def answer_bytes(self):
+    def response_bytes(self):
         """The total size of the response messages as received, including the gRPC prefixes."""
-        return self.load.answer_bytes
+        return self.load.response_bytes
 
     @property
     def latency_mean_s(self):
-        return self.load.latency_sum_ns / max(self.load.answered, 1) / 1e9
+        return self.load.latency_sum_ns / max(self.load.responded, 1) / 1e9
 
     @property
     def latency_max_s(self):
@@ -578,7 +578,7 @@ cdef class Client:
 
     def latency_s(self, double share):
         """Return the *share* quantile of the latencies, accurate to 2 %."""
-        cdef int i = percentile_bucket(self.load.latencies, self.load.answered, share)
+        cdef int i = percentile_bucket(self.load.latencies, self.load.responded, share)
         return self.latency_max_s if i < 0 else (bucket_begin_ns(i) + bucket_begin_ns(i + 1)) / 2e9
 
     def close(self):
@@ -593,7 +593,7 @@ cdef class Client:
             if connection.slots != NULL:
                 for j in range(self.load.stream_count):
                     free(connection.slots[j].request)
-                    buffer_free(&connection.slots[j].answer)
+                    buffer_free(&connection.slots[j].response)
             free(connection.slots)
             buffer_free(&connection.output)
         free(self.load.connections)

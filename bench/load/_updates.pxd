@@ -103,15 +103,15 @@ cdef inline Slice message_at(Slice message, uint32_t number) noexcept nogil:
     return Slice(NULL, 0)
 
 
-cdef inline bint read_swap(Slice answer, Seen *seen) noexcept nogil:
+cdef inline bint read_swap(Slice response, Seen *seen) noexcept nogil:
     """Update *seen* from a TxnResponse; return whether the counter was written."""
     cdef Slice pair, digits
     cdef size_t i
-    if number_at(answer, 2):
-        seen.revision = number_at(message_at(answer, 1), 3)
+    if number_at(response, 2):
+        seen.revision = number_at(message_at(response, 1), 3)
         seen.value += 1
         return True
-    pair = message_at(message_at(message_at(answer, 3), 1), 1)  # first key of the first response
+    pair = message_at(message_at(message_at(response, 3), 1), 1)  # first key of the first response
     digits = message_at(pair, 4)
     seen.revision, seen.value = number_at(pair, 3), 0
     for i in range(digits.size):

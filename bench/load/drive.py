@@ -28,7 +28,7 @@ from testing import processes
 from testing.compiled import compiled
 
 WARM_UP_S = 1.0
-ANSWER_TIMEOUT_S = 30.0
+RESPONSE_TIMEOUT_S = 30.0
 FILL_TIMEOUT_S = 600.0
 UNIMPLEMENTED = 3  # exit code if the server does not support the method or encoding
 
@@ -42,7 +42,7 @@ class Result:
 
     request_count: int
     took_s: float
-    answer_bytes: int
+    response_bytes: int
     mean_ms: float
     p50_ms: float
     p99_ms: float
@@ -116,9 +116,9 @@ def measure(given: argparse.Namespace) -> Result:
     try:
         if given.fill or given.check:
             took_s = client.run(FILL_TIMEOUT_S, given.pairs)
-            client.finish(ANSWER_TIMEOUT_S)
-            if client.answered != given.pairs:
-                raise module.WrongAnswer(f"only {client.answered} keys done in {took_s:.0f} s")
+            client.finish(RESPONSE_TIMEOUT_S)
+            if client.responded != given.pairs:
+                raise module.WrongResponse(f"only {client.responded} keys done in {took_s:.0f} s")
             return result_of(client, took_s, 0.0, None, None)
         client.run(WARM_UP_S)
         client.forget()
@@ -129,7 +129,7 @@ def measure(given: argparse.Namespace) -> Result:
         if server_s is not None:
             server_s = processes.tree_cpu_s(given.process) - server_s
         found = result_of(client, took_s, own_s, server_s, given.process)
-        client.finish(ANSWER_TIMEOUT_S)
+        client.finish(RESPONSE_TIMEOUT_S)
         return found
     finally:
         client.close()
@@ -140,9 +140,9 @@ def result_of(
 ) -> Result:
     """Build a Result from the statistics of the client *seen* and the server's memory usage."""
     return Result(
-        request_count=seen.answered,
+        request_count=seen.responded,
         took_s=took_s,
-        answer_bytes=seen.answer_bytes,
+        response_bytes=seen.response_bytes,
         mean_ms=seen.latency_mean_s * 1e3,
         p50_ms=seen.latency_s(0.5) * 1e3,
         p99_ms=seen.latency_s(0.99) * 1e3,
@@ -162,7 +162,7 @@ def main() -> int:
     except client_module().Unimplemented as error:
         print(f"drive: {error}", file=sys.stderr)
         return UNIMPLEMENTED
-    except (client_module().WrongAnswer, OSError) as error:
+    except (client_module().WrongResponse, OSError) as error:
         print(f"drive: {error}", file=sys.stderr)
         return 1
     print(json.dumps(asdict(result)))

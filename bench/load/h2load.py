@@ -49,9 +49,9 @@ class Load:
 class Report:
     """The statistics that h2load prints, with the client attributes that `drive.result_of` uses."""
 
-    answered: int
+    responded: int
     failed_count: int
-    answer_bytes: int
+    response_bytes: int
     took_s: float
     latency_mean_s: float
     latency_max_s: float
@@ -64,9 +64,9 @@ class Report:
             raise ProgramError(f"cannot parse the output of h2load:\n{text}")
         counts, data, finished, times = (match.groups() for match in found if match)
         return cls(
-            answered=int(counts[0]),
+            responded=int(counts[0]),
             failed_count=int(counts[0]) - int(counts[1]),
-            answer_bytes=int(data[0]),
+            response_bytes=int(data[0]),
             took_s=float(finished[0]) * SECONDS[finished[1]],
             latency_mean_s=float(times[2]) * SECONDS[times[3]],
             latency_max_s=float(times[0]) * SECONDS[times[1]],
@@ -78,7 +78,7 @@ class Report:
 
     def is_right(self, message_bytes: int, under_way: int) -> bool:
         """Return whether all responses had *message_bytes*; *under_way* may be incomplete."""
-        more_bytes = self.answer_bytes - self.answered * message_bytes
+        more_bytes = self.response_bytes - self.responded * message_bytes
         return not self.failed_count and 0 <= more_bytes <= under_way * message_bytes
 
 
@@ -119,7 +119,7 @@ def measure(target: Target, load: Load, shape: str, limit: str, cpus: str) -> Re
 def checked(text: str, target: Target, load: Load, in_flight: int) -> Report:
     """Parse h2load's output. Raises ProgramError if the responses are not as expected."""
     report = Report.read(text)
-    if not report.answered or not report.is_right(load.response_bytes, in_flight):
+    if not report.responded or not report.is_right(load.response_bytes, in_flight):
         raise ProgramError(
             f"{target.name}: expected responses of {load.response_bytes} bytes:\n{text}"
         )

@@ -111,19 +111,19 @@ def check_reads(calls: KV, source: Pairs, moment: str) -> None:
     """Read everything back in every way; raise DifferenceError on the first difference."""
     with timed(f"{moment}: {len(source):,} single-key reads"):
         for key, value in source.items():
-            answer = calls.range(RangeRequest(table=TABLE, key=key), timeout=CALL_TIMEOUT_S)
-            found = {pair.key: pair.value for pair in answer.kvs}
+            response = calls.range(RangeRequest(table=TABLE, key=key), timeout=CALL_TIMEOUT_S)
+            found = {pair.key: pair.value for pair in response.kvs}
             expect_equal("single-key read", found, {key: value})
     started = {key: value for key, value in source.items() if key.startswith(PREFIX)}
     with timed(f"{moment}: prefix scan of {PREFIX.decode()}*, {len(started):,} keys"):
         found, _ = scan(calls, PREFIX, PREFIX_END)
         expect_equal("prefix scan", found, started)
     with timed(f"{moment}: count of all keys"):
-        answer = calls.range(
+        response = calls.range(
             RangeRequest(table=TABLE, key=EVERY_KEY, range_end=EVERY_KEY, count_only=True),
             timeout=CALL_TIMEOUT_S,
         )
-        expect_equal("count", (answer.count, len(answer.kvs)), (len(source), 0))
+        expect_equal("count", (response.count, len(response.kvs)), (len(source), 0))
     with timed(f"{moment}: paginated Range of all keys"):
         found, range_page_count = scan(calls, EVERY_KEY, EVERY_KEY)
         expect_equal("Range of all keys", found, source)

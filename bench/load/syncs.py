@@ -45,7 +45,7 @@ def count_syncs(daemon: Daemon, shape: tuple[int, int], put_count: int) -> int:
 
 
 def put(server: Server, shape: tuple[int, int], put_count: int) -> None:
-    """Send *put_count* Puts; raise WrongAnswer unless all are acknowledged."""
+    """Send *put_count* Puts; raise WrongResponse unless all are acknowledged."""
     module = client_module()
     client = module.Client(
         "127.0.0.1",
@@ -58,8 +58,8 @@ def put(server: Server, shape: tuple[int, int], put_count: int) -> None:
     try:
         client.run(PUTS_TIMEOUT_S, put_count)
         client.finish(PUTS_TIMEOUT_S)
-        if client.answered != put_count:
-            raise ProgramError(f"only {client.answered} of {put_count} Puts completed in time")
+        if client.responded != put_count:
+            raise ProgramError(f"only {client.responded} of {put_count} Puts completed in time")
     finally:
         client.close()
 
@@ -101,7 +101,7 @@ def main() -> int:
         directory = Path(name)
         try:
             return run(Daemon(directory, Certificate.make(directory)), arguments.puts)
-        except (ProgramError, client_module().WrongAnswer) as error:
+        except (ProgramError, client_module().WrongResponse) as error:
             print(f"syncs: {error}", file=sys.stderr)
             return 1
 

@@ -160,7 +160,7 @@ def row(work: Work, shape: str, name: str, results: list[Result]) -> str:
         known([one.p99_ms for one in results], ".2f"),
         known(server_us, ".2f"),
         f"{median(one.client_cpu_s / one.request_count for one in results) * 1e6:.2f}",
-        f"{median(one.answer_bytes / one.took_s for one in results) / 1e6:,.0f}",
+        f"{median(one.response_bytes / one.took_s for one in results) / 1e6:,.0f}",
         known([one.own_bytes and one.own_bytes / 2**20 for one in results], ".0f"),
         known([one.resident_bytes and one.resident_bytes / 2**20 for one in results], ".0f"),
     )
@@ -208,7 +208,7 @@ def measure_once(
     checked = drive(target, family, "--shape=1x1", "--seconds=0.1", *work.options)
     if checked is None:
         return None
-    message_bytes = checked.answer_bytes // checked.request_count
+    message_bytes = checked.response_bytes // checked.request_count
     return h2load.drive(target, family, shape, given.seconds, given.load_cpus, message_bytes)
 
 

@@ -30,7 +30,7 @@ from testing.compiled import compiled
 KEY, VALUE = "key-%012d", b"v" * 100
 PAIR_COUNT = 100_000
 COUNT = 10_000  # operations per round
-ANSWER_PAIR_COUNT = 100
+RESPONSE_PAIR_COUNT = 100
 DIGESTS = {
     "LMDB get": 3159096295,
     "lookup": 3159096295,
@@ -112,27 +112,27 @@ def test_read_through_session(
     handler, pieces, output_bytes = replay.record(arguments)
     benchmark.pedantic(replay.replay, (handler, pieces, output_bytes), rounds=20, warmup_rounds=2)
     session = replay.make_session(handler)
-    answers = hashlib.sha256()
+    responses = hashlib.sha256()
     for piece in pieces:
         session.receive(piece)
         while output := session.output(1 << 20):
-            answers.update(output)
+            responses.update(output)
     session.close()
-    tell(benchmark, what, answers.hexdigest()[:16], arguments.streams * arguments.batches)
+    tell(benchmark, what, responses.hexdigest()[:16], arguments.streams * arguments.batches)
 
 
-def answer_of_100() -> RangeResponse:
-    answer = RangeResponse(count=ANSWER_PAIR_COUNT)
-    for number in range(ANSWER_PAIR_COUNT):
+def response_of_100() -> RangeResponse:
+    response = RangeResponse(count=RESPONSE_PAIR_COUNT)
+    for number in range(RESPONSE_PAIR_COUNT):
         key = (KEY % number).encode()
-        answer.kvs.append(
+        response.kvs.append(
             KeyValue(key=key, value=VALUE, mod_revision=number, create_revision=number)
         )
-    return answer
+    return response
 
 
 def test_snappy_compress(benchmark: BenchmarkFixture) -> None:
-    message = answer_of_100().SerializeToString(deterministic=True)
+    message = response_of_100().SerializeToString(deterministic=True)
     packed = benchmark(compress, "snappy", message)
     assert packed is not None
     assert unframe(packed, len(message)) == message
@@ -140,7 +140,7 @@ def test_snappy_compress(benchmark: BenchmarkFixture) -> None:
 
 
 def test_snappy_decompress(benchmark: BenchmarkFixture) -> None:
-    message = answer_of_100().SerializeToString(deterministic=True)
+    message = response_of_100().SerializeToString(deterministic=True)
     packed = compress("snappy", message)
     assert packed is not None
     found = benchmark(unframe, packed, len(message))
@@ -149,8 +149,8 @@ def test_snappy_decompress(benchmark: BenchmarkFixture) -> None:
 
 
 def test_json_encode(benchmark: BenchmarkFixture) -> None:
-    made = benchmark(json_codec.encode, answer_of_100())
-    assert len(json.loads(made)["kvs"]) == ANSWER_PAIR_COUNT
+    made = benchmark(json_codec.encode, response_of_100())
+    assert len(json.loads(made)["kvs"]) == RESPONSE_PAIR_COUNT
     tell(benchmark, "JSON out", hashlib.sha256(made).hexdigest()[:16], 1)
 
 

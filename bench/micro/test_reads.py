@@ -49,9 +49,9 @@ def digest(arguments: argparse.Namespace) -> str:
     found = hashlib.sha256()
     with peer(handler, replay.decline) as made:
         for number in range(0, arguments.keys, 100):
-            answer = made.ask(frame(request(number)), request_headers(path))
-            assert answer.status == 0
-            (message,) = answer.messages
+            response = made.ask(frame(request(number)), request_headers(path))
+            assert response.status == 0
+            (message,) = response.messages
             found.update(message)
     return found.hexdigest()[:16]
 
@@ -60,7 +60,7 @@ def test_reads(benchmark: BenchmarkFixture, arguments: argparse.Namespace) -> No
     assert digest(arguments) == DIGESTS[arguments.call]
     handler, pieces, output_bytes = replay.record(arguments)
     benchmark.extra_info["requests"] = STREAMS * BATCHES
-    benchmark.extra_info["answer_bytes"] = output_bytes // (STREAMS * BATCHES)
+    benchmark.extra_info["response_bytes"] = output_bytes // (STREAMS * BATCHES)
     benchmark.pedantic(
         replay.replay, args=(handler, pieces, output_bytes), rounds=7, warmup_rounds=1
     )

@@ -45,7 +45,7 @@ def test_wrong_version_is_detected() -> None:
         node.write([(family.key(0), b"newest")])
 
         servers.load(node.daemon, [0], revision=second, written_after=first).run(30, 1)
-        with pytest.raises(client_module().WrongAnswer, match="wrong version"):
+        with pytest.raises(client_module().WrongResponse, match="wrong version"):
             servers.load(node.daemon, [0], revision=first, written_after=first).run(30, 1)
 
         node.check(items_of(family), revision=first)

@@ -59,10 +59,10 @@ def client(server: Server, numbers: "array[int] | None" = None, **options: Any) 
 
 
 def call_all(server: Server, call_count: int = PAIR_COUNT, **options: Any) -> None:
-    """Send *call_count* requests; raise WrongAnswer if a response is wrong."""
+    """Send *call_count* requests; raise WrongResponse if a response is wrong."""
     with client(server, **options) as load:
         load.run(TIMEOUT_S, call_count)
-        assert load.answered == call_count
+        assert load.responded == call_count
 
 
 def puts() -> "array[int]":
@@ -85,8 +85,8 @@ def change(daemon: Daemon, change: Callable[[KV], object]) -> None:
 def test_client_writes_expected_keys_and_values(filled: Daemon) -> None:
     with filled.channel() as channel:
         everything = RangeRequest(table=pairs.TABLE, key=b"key-", range_end=b"key.")
-        answer = KV(channel).range(everything)
-    found = [(pair.key, pair.value) for pair in answer.kvs]
+        response = KV(channel).range(everything)
+    found = [(pair.key, pair.value) for pair in response.kvs]
     assert found == [(FAMILY.key(n), FAMILY.value(n)) for n in range(PAIR_COUNT)]
 
 
@@ -102,7 +102,7 @@ def test_every_key_of_range_is_checked(filled: Daemon) -> None:
     call_all(filled, numbers=starts, pairs_a_range=100)
     change(filled, lambda calls: calls.delete_range(
         DeleteRangeRequest(table=pairs.TABLE, key=FAMILY.key(150))))  # fmt: skip
-    with pytest.raises(client_module().WrongAnswer, match=r"wrong (key|number of keys)"):
+    with pytest.raises(client_module().WrongResponse, match=r"wrong (key|number of keys)"):
         call_all(filled, numbers=starts, pairs_a_range=100)
 
 
@@ -110,7 +110,7 @@ def test_every_key_of_range_is_checked(filled: Daemon) -> None:
 def test_wrong_value_is_detected(filled: Daemon) -> None:
     wrong = PutRequest(table=pairs.TABLE, key=FAMILY.key(7), value=FAMILY.value(8))
     change(filled, lambda calls: calls.put(wrong))
-    with pytest.raises(client_module().WrongAnswer, match="Range of 7: wrong value"):
+    with pytest.raises(client_module().WrongResponse, match="Range of 7: wrong value"):
         call_all(filled)
 
 
@@ -118,30 +118,30 @@ def test_wrong_value_is_detected(filled: Daemon) -> None:
 def test_missing_key_is_detected(filled: Daemon) -> None:
     delete = DeleteRangeRequest(table=pairs.TABLE, key=FAMILY.key(7))
     change(filled, lambda calls: calls.delete_range(delete))
-    with pytest.raises(client_module().WrongAnswer, match="Range of 7"):
+    with pytest.raises(client_module().WrongResponse, match="Range of 7"):
         call_all(filled)
 
 
 @needs_openssl
 def test_grpc_error_is_reported(filled: Daemon) -> None:
-    with pytest.raises(client_module().WrongAnswer, match="request failed, grpc-status 5"):
+    with pytest.raises(client_module().WrongResponse, match="request failed, grpc-status 5"):
         call_all(filled, table=b"none")
 
 
 @needs_openssl
 def test_compressed_responses_are_checked(filled: Daemon) -> None:
     starts = pairs.numbers("ascending", PAIR_COUNT - 100)
-    answer_bytes = []
+    response_bytes = []
     for snappy in (False, True):
         with client(filled, starts, pairs_a_range=100, snappy=snappy) as load:
             load.run(TIMEOUT_S, len(starts))
-            assert load.answered == len(starts)
-            answer_bytes.append(load.answer_bytes)
-    assert answer_bytes[1] < answer_bytes[0] / 2
+            assert load.responded == len(starts)
+            response_bytes.append(load.response_bytes)
+    assert response_bytes[1] < response_bytes[0] / 2
     call_all(filled, numbers=puts(), snappy=True)
     wrong = PutRequest(table=pairs.TABLE, key=FAMILY.key(150), value=FAMILY.value(8))
     change(filled, lambda calls: calls.put(wrong))
-    with pytest.raises(client_module().WrongAnswer, match="wrong value"):
+    with pytest.raises(client_module().WrongResponse, match="wrong value"):
         call_all(filled, numbers=starts, pairs_a_range=100, snappy=True)
 
 
@@ -171,7 +171,7 @@ def test_server_crash_is_detected(filled: Daemon) -> None:
     with client(filled) as load:
         load.run(0.05)
         filled.kill_9()
-        with pytest.raises(client_module().WrongAnswer, match="connection closed"):
+        with pytest.raises(client_module().WrongResponse, match="connection closed"):
             load.run(TIMEOUT_S)
 
 
@@ -180,8 +180,8 @@ def test_open_loop_keeps_its_rate(filled: Daemon) -> None:
     with client(filled, rate=500.0) as load:
         took_s = load.run(0.5)
         load.finish(TIMEOUT_S)
-        assert load.answered <= 500 * took_s + 1
-        assert load.answered >= 250 * took_s
+        assert load.responded <= 500 * took_s + 1
+        assert load.responded >= 250 * took_s
         assert 0 < load.latency_s(0.5) <= load.latency_s(0.99) <= load.latency_max_s * 1.04
 
 

@@ -82,7 +82,7 @@ cdef struct Connection:
 
 cdef struct Noted:
     uint64_t revision
-    uint64_t answered_ns
+    uint64_t responded_ns
 
 cdef struct Load:
     Loop loop                           # must be first
@@ -105,7 +105,7 @@ cdef struct Load:
     uint64_t next_ns
     uint64_t behind_max                 # limit on the average watcher lag, in events
 
-    uint64_t puts_answered
+    uint64_t puts_acknowledged
     uint64_t revision_sum               # of the acknowledged Puts
     uint64_t opened                     # watchers that the server has confirmed
     uint64_t changes                    # events received by all watchers
@@ -147,7 +147,7 @@ cdef int take_change(Load *load, Watcher *watcher, Slice change) noexcept nogil:
     load.changes += 1
     # An event that arrives before the Put's response counts as zero latency.
     noted = &load.noted[revision % PUTS_NOTED]
-    latency_ns = load.loop.now_ns - noted.answered_ns if noted.revision == revision else 0
+    latency_ns = load.loop.now_ns - noted.responded_ns if noted.revision == revision else 0
     load.latencies[bucket_of(latency_ns)] += 1
     return 0
 
@@ -194,8 +194,8 @@ cdef int take_put(Load *load, Slice message) noexcept nogil:
     if revision == 0:
         return fail(&load.loop, b"missing revision in a PutResponse")
     load.noted[revision % PUTS_NOTED].revision = revision
-    load.noted[revision % PUTS_NOTED].answered_ns = load.loop.now_ns
-    load.puts_answered += 1
+    load.noted[revision % PUTS_NOTED].responded_ns = load.loop.now_ns
+    load.puts_acknowledged += 1
     load.revision_sum += revision
     return 0
 
@@ -421,7 +421,7 @@ cdef int begin_puts(Load *load) noexcept nogil:
     while load.puts_left > 0 and load.under_way < load.under_way_max:
         if load.interval_ns and load.next_ns > load.loop.now_ns:
             break
-        if (load.puts_answered + load.under_way) * load.watcher_count > (
+        if (load.puts_acknowledged + load.under_way) * load.watcher_count > (
                 load.changes + load.behind_max * load.watcher_count):
             break
         if begin_put(load) < 0:
@@ -558,8 +558,8 @@ cdef class Client:
     def finish(self, double seconds):
         """Wait for all events; raise WatchFault unless each watcher saw every Put exactly once."""
         self.run(seconds)
-        self.run(seconds, changes=self.load.puts_answered * self.load.watcher_count)
-        self.expect(self.load.puts_answered, self.load.revision_sum)
+        self.run(seconds, changes=self.load.puts_acknowledged * self.load.watcher_count)
+        self.expect(self.load.puts_acknowledged, self.load.revision_sum)
 
     def expect(self, uint64_t changes, uint64_t revision_sum):
         """Raise WatchFault unless each watcher received *changes* events with this revision sum."""
@@ -589,7 +589,7 @@ cdef class Client:
         cdef Load *load = self.load
         cdef uint32_t i
         cdef uint64_t j
-        load.puts_answered = load.revision_sum = load.changes = load.messages = 0
+        load.puts_acknowledged = load.revision_sum = load.changes = load.messages = 0
         memset(load.latencies, 0, sizeof(load.latencies))
         for i in range(1, load.connection_count):
             for j in range(<uint64_t>load.connections[i].stream_count * load.watchers_per_stream):
@@ -605,7 +605,7 @@ cdef class Client:
     @property
     def puts(self):
         """The number of acknowledged Puts."""
-        return self.load.puts_answered
+        return self.load.puts_acknowledged
 
     @property
     def revision_sum(self):

@@ -14,7 +14,7 @@ cdef class Call:
     cdef Buffer received
     cdef int http_status, grpc_status
     cdef readonly int code
-    cdef readonly bytes answer, reason, details
+    cdef readonly bytes response, reason, details
     cdef readonly bint is_refused
     cdef bint is_reset          # the server has sent RST_STREAM
     cdef public object waiter
@@ -25,7 +25,7 @@ cdef class Call:
 cdef class Session:
     cdef nghttp2_session *h2
     cdef tuple headers          # common to all calls
-    cdef size_t answer_bytes_max
+    cdef size_t response_bytes_max
     cdef Call latest            # the last result of find()
     cdef list ended             # calls that are yet to be delivered
     cdef readonly dict calls

@@ -51,9 +51,9 @@ cdef class Call:
 cdef class Session:
     """The calls of a connection. The .pyi file documents its members."""
 
-    def __init__(self, headers, size_t answer_bytes_max):
+    def __init__(self, headers, size_t response_bytes_max):
         cdef nghttp2_settings_entry[2] settings
-        self.headers, self.answer_bytes_max = tuple(headers), answer_bytes_max
+        self.headers, self.response_bytes_max = tuple(headers), response_bytes_max
         self.calls, self.ended = {}, []
         if nghttp2_session_client_new3(&self.h2, CALLBACKS, <void *>self, OPTIONS, NULL):
             raise MemoryError
@@ -165,9 +165,9 @@ cdef class Session:
         size = message_size(call.received.data)
         if call.received.data[0] != 0 or call.received.size > PREFIX_BYTES + size:
             return self.reset(call, INTERNAL, b"the response is not one uncompressed gRPC message")
-        if size > self.answer_bytes_max:
+        if size > self.response_bytes_max:
             return self.reset(call, RESOURCE_EXHAUSTED, (
-                b"Received message larger than max (%d vs. %d)" % (size, self.answer_bytes_max)))
+                b"Received message larger than max (%d vs. %d)" % (size, self.response_bytes_max)))
         return 0
 
     cdef int take_messages(self, Call call) except -1:
@@ -198,7 +198,7 @@ cdef class Session:
                              or received.size < PREFIX_BYTES + message_size(received.data)):
             code, reason = INTERNAL, b"the response has no complete message"
         elif code == OK:
-            call.answer = PyBytes_FromStringAndSize(
+            call.response = PyBytes_FromStringAndSize(
                 <const char *>received.data + PREFIX_BYTES, received.size - PREFIX_BYTES)
         return self.end(call, code, reason) if is_sent(call) else self.reset(call, code, reason)
 

@@ -51,7 +51,7 @@ cdef class Link:
     cdef int gathered_count     # calls that have begun since the last send()
     cdef double heard_s         # when data was last received
     cdef double asked_s         # when the first call since then began
-    cdef double pinged_s        # when the unanswered PING was sent
+    cdef double pinged_s        # when the outstanding PING was sent
     cdef double keepalive_s, keepalive_timeout_s, silent_s_max
     cdef bint is_aborted
     cdef object __weakref__

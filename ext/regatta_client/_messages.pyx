@@ -76,12 +76,12 @@ def encode_writes(bytes table not None, writes):
     return made
 
 
-def decode_pair(bytes answer not None):
-    return first_pair(slice_of(answer), RANGE_KVS)
+def decode_pair(bytes response not None):
+    return first_pair(slice_of(response), RANGE_KVS)
 
 
-def decode_revision(bytes answer not None):
-    cdef Slice rest = slice_of(answer)
+def decode_revision(bytes response not None):
+    cdef Slice rest = slice_of(response)
     cdef Field field
     while next_field(&rest, &field):
         if field.number == READ_REVISION and field.kind == KIND_VARINT:
@@ -89,11 +89,11 @@ def decode_revision(bytes answer not None):
     return 0
 
 
-def decode_pairs(bytes answer not None):
-    cdef Slice rest = slice_of(answer), response, read
+def decode_pairs(bytes response not None):
+    cdef Slice rest = slice_of(response), result, read
     cdef list pairs = []
-    while next_message(&rest, TXN_RESPONSES, &response):
-        pairs.append(first_pair(read, OP_KVS) if next_message(&response, OP_RANGE, &read) else None)
+    while next_message(&rest, TXN_RESPONSES, &result):
+        pairs.append(first_pair(read, OP_KVS) if next_message(&result, OP_RANGE, &read) else None)
     return pairs
 
 

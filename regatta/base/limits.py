@@ -46,7 +46,7 @@ page_bytes_max = 4 * MIB - KIB
 # takes 2 ms of the event loop, executing them 40 ms of the data thread.
 txn_operations_max = 10_000
 # The response to a transaction. A transaction that would exceed it is rejected and changes nothing.
-txn_answer_bytes_max = 16 * MIB
+txn_response_bytes_max = 16 * MIB
 # A read-only transaction is rejected if its ranges and comparisons read more than this.
 txn_pairs_max = 1_000_000
 txn_read_bytes_max = 256 * MIB  # of records whose values are read, not only counted
@@ -122,8 +122,8 @@ slots_examined_max = 64  # connections examined to find one to close
 headers_s_max = 10.0  # to receive a whole header block
 request_idle_s_max = 30.0
 half_closed_wait_s_max = 2.0  # for a watch or a long poll, once its client has closed its side
-answer_idle_s_max = 60.0
-answer_idle_tight_s_max = 10.0  # under memory pressure
+response_idle_s_max = 60.0
+response_idle_tight_s_max = 10.0  # under memory pressure
 queue_s_max = 600.0  # how long a call may be queued after other calls of its connection
 socket_unsent_bytes_max = 256 * KIB  # in the kernel's send buffer of a connection
 sweep_interval_s = 1.0  # between checks of connections with unfinished requests and responses
@@ -201,7 +201,7 @@ lateness_idle_interval_s = 0.2  # while the loop is idle
 slice_pairs_max = 1000
 slice_bytes_max = 64 * KIB
 inline_decoding_bytes_max = 256 * KIB  # a thread decodes larger requests
-answer_piece_bytes = 256 * KIB  # of a long response, copied in one iteration of the event loop
+response_piece_bytes = 256 * KIB  # of a long response, copied in one iteration of the event loop
 # Work limits for native reads. A range may read native_call_bytes_max of stored records, and all
 # ranges of one batch of requests native_batch_bytes_max, about 0.5 ms of work. Python handlers
 # take larger ranges, and read them in slices.
@@ -316,7 +316,7 @@ member_change_s_max = 15.0  # for a change that a replica set requests
 peer_frame_bytes = MIB
 peer_frame_bytes_max = 16 * MIB
 peer_handshake_bytes_max = 4 * KIB
-peer_answer_bytes_max = 256 * KIB  # the response to a handshake, which lists all members
+peer_response_bytes_max = 256 * KIB  # the response to a handshake, which lists all members
 peer_handshake_s_max = 5.0  # until a connecting node has identified itself
 peer_queue_bytes_max = 32 * MIB  # for one peer; the excess is dropped, and Raft resends it
 peer_urgent_max = 50_000  # heartbeats and votes for one peer, exempt from the limit above
@@ -346,7 +346,7 @@ watch_resume_wait_s = 4.0  # for the position of a watch; clients leave a silent
 copy_entries_bytes_max = 4 * MIB  # of log entries sent with one chunk of a snapshot transfer
 copy_bytes_per_second = 128 * MIB  # of all snapshot transfers that a node sends
 copies_at_once_max = 2  # snapshot transfers that a node receives at once
-copy_answer_s_max = 30.0  # for one chunk
+copy_response_s_max = 30.0  # for one chunk
 copy_log_hold_s = 30.0  # how long the log is kept for the next chunk of a transfer or a full copy
 copy_offer_s = 1.0  # between offers of a snapshot to a lagging member
 copy_retry_s_max = 2.0  # until a failed snapshot transfer resumes

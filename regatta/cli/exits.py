@@ -7,7 +7,7 @@ FAILED = 1  # a server error or a local error
 WRONG_USAGE = 2
 NOT_FOUND = 3  # the key or table does not exist
 CONDITION_FALSE = 4  # the conditional write was not applied
-NO_ANSWER = 5  # no connection, a timeout, or the node is overloaded or stopping
+NO_RESPONSE = 5  # no connection, a timeout, or the node is overloaded or stopping
 DENIED = 6
 INTERRUPTED = 130  # the shell convention for Ctrl-C
 

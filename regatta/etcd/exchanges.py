@@ -117,7 +117,7 @@ class EtcdGrpcExchange(EtcdExchange, GrpcExchange):
         super().__init__(connection, call, method)
         self._gate = gate
 
-    async def answer(self) -> None:
+    async def serve(self) -> None:
         """Run the handler, and send its responses or its error."""
         try:
             async with self.connection.router.wheel.limit(self.timeout_s, self._expired):
@@ -154,7 +154,7 @@ class EtcdGrpcExchange(EtcdExchange, GrpcExchange):
         check_size(method, message)
         request = method.decode(message)
         del message
-        if method.streams_answers:
+        if method.streams_responses:
             await self.send_each(method.handler(request, caller), self._send)
         elif isinstance(response := await method.handler(request, caller), LongResponse):
             await self._send_long(response)

@@ -177,7 +177,7 @@ async def stored_puts(
     async with aclosing(ranges.read(request, caller).pages()) as pages:
         async for page in pages:
             found.append(page)
-            if (size := size + len(page)) > limits.txn_answer_bytes_max:
+            if (size := size + len(page)) > limits.txn_response_bytes_max:
                 return
     for page in found:
         yield await in_background(as_changes, page)

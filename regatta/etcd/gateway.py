@@ -89,7 +89,7 @@ class GatewayExchange(EtcdExchange):
         self._lines: JsonOutlet | None = None  # for a method with a stream of responses
         self._is_in_parts = False  # a part of a long response was sent
 
-    async def answer(self) -> None:
+    async def serve(self) -> None:
         """Find the route, and send its response."""
         path, _, query = text_of(self.call.path).partition("?")
         route = next((path.removeprefix(one) for one in PREFIXES if path.startswith(one)), "")
@@ -152,7 +152,7 @@ class GatewayExchange(EtcdExchange):
             with closing(JsonDuplex(self._lines, self.call, method.request_class, check)) as duplex:
                 self.duplex = duplex
                 await method.handler(duplex, caller)
-        elif method.streams_answers:
+        elif method.streams_responses:
             request = await self._request(method)
             self._lines = JsonOutlet(self.call, method.response_class)
             await self.send_each(method.handler(request, caller), self._send_line)

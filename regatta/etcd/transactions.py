@@ -123,8 +123,8 @@ class Transactions:
             except ResourceExhausted as error:
                 if error.reason != Reason.RESPONSE_TOO_LARGE:
                     raise
-        async with caller.reserve(limits.txn_answer_bytes_max):
-            return await self._run(plan, caller, limits.txn_answer_bytes_max)
+        async with caller.reserve(limits.txn_response_bytes_max):
+            return await self._run(plan, caller, limits.txn_response_bytes_max)
 
     async def _run(self, plan: Plan, caller: Caller, size_max: int) -> TxnResponse:
         earlier = await self._read_earlier(plan, caller)

@@ -55,7 +55,7 @@ class Descriptions:
         self._warn = warn
         self._ask_at_s = 0.0
         self._is_asking = False
-        self._answers: SimpleQueue[dict[str, Description]] = SimpleQueue()
+        self._responses: SimpleQueue[dict[str, Description]] = SimpleQueue()
 
     def get(self) -> dict[str, Description]:
         """Request and return current descriptions by topic, or {} if no broker responds."""
@@ -74,10 +74,10 @@ class Descriptions:
     def take(self, now_s: float) -> dict[str, Description]:
         """Return new descriptions since the last call, and request the next ones when due."""
         if self._is_asking:
-            if self._answers.empty():
+            if self._responses.empty():
                 return {}
             self._is_asking = False
-            return self._answers.get()
+            return self._responses.get()
         if now_s >= self._ask_at_s:
             self._ask_at_s, self._is_asking = now_s + interval_s, True
             # In a thread, since a response may take seconds.
@@ -89,7 +89,7 @@ class Descriptions:
         try:
             found = self.get()
         finally:  # otherwise an unexpected error would end all requests
-            self._answers.put(found)
+            self._responses.put(found)
 
 
 def describe(
@@ -117,8 +117,8 @@ def metadata_of(
     admin: AdminClient, topics: Sequence[str], timeout_s: float
 ) -> dict[str, TopicDescription | None]:
     """Request the ids and partitions of *topics*; None for those that no broker reports."""
-    answers = admin.describe_topics(TopicCollection(list(topics)), request_timeout=timeout_s)
-    return {topic: result_of(answers[topic], timeout_s) for topic in topics}
+    responses = admin.describe_topics(TopicCollection(list(topics)), request_timeout=timeout_s)
+    return {topic: result_of(responses[topic], timeout_s) for topic in topics}
 
 
 def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
@@ -149,10 +149,10 @@ def unix_ms() -> int:
     return round(clock.unix_time() * 1000)
 
 
-def result_of(answer: Future[T], timeout_s: float) -> T | None:
+def result_of(response: Future[T], timeout_s: float) -> T | None:
     """Return the result of a request, or None if it failed."""
     try:
-        return answer.result(timeout_s + 1)  # longer than librdkafka's own timeout
+        return response.result(timeout_s + 1)  # longer than librdkafka's own timeout
     except (KafkaException, TimeoutError):
         return None
 
@@ -203,14 +203,14 @@ def ends_of(
 ) -> dict[int, int]:
     """Return the current end offsets of a topic's partitions, or {} if any is unknown."""
     latest: OffsetSpec = OffsetSpec.latest()  # type: ignore[no-untyped-call]
-    answers = admin.list_offsets(
+    responses = admin.list_offsets(
         dict.fromkeys(topic_partitions, latest),
         isolation_level=IsolationLevel.READ_COMMITTED,
         request_timeout=timeout_s,
     )
     results = {
-        topic_partition.partition: result_of(answer, timeout_s)
-        for topic_partition, answer in answers.items()
+        topic_partition.partition: result_of(response, timeout_s)
+        for topic_partition, response in responses.items()
     }
     ends = {
         partition: description.offset

@@ -80,18 +80,18 @@ class OperatorsPort:
         hosts = own_hosts(self._settings.api)
         admin: AdminPort = module.AdminPort(
             *(view.problem, view.scrape, timeout_s, view.notice, hosts, view.health_problem),
-            self._answer_console,
+            self._serve_console,
         )
         is_default = not self._settings.operators.address_given
         await admin.serve(self._sockets, self.tls, guards_loopback=is_default)
         return admin
 
-    async def _answer_console(self, request: "web.BaseRequest") -> "web.StreamResponse":
+    async def _serve_console(self, request: "web.BaseRequest") -> "web.StreamResponse":
         """Handle a request for the console, which is loaded on first use."""
         if self._console is None:
             self._console = asyncio.create_task(asyncio.to_thread(self._load_console))
         console = await asyncio.shield(self._console)
-        return await console.answer(request)
+        return await console.serve(request)
 
     def _load_console(self) -> "Site":
         from regatta.server.console.authorization import ConsoleAuthorizer
@@ -106,7 +106,7 @@ class OperatorsPort:
             admission = LoopbackAuthorizer(settings, wanted, is_local=True)
         return Site(self._view, settings, admission)
 
-    async def answer(self) -> None:
+    async def serve(self) -> None:
         """Record that the API port is serving, and wait until the admin port is, too."""
         self._clients_are_served.set()
         if self._opening is not None:

@@ -94,7 +94,7 @@ async def ask_for_permission(
     check = PermissionCheck(own, lambda: addresses_to_ask(joining), joining.known, tls, state)
     # Even if no member responds: the cluster has given the node its id.
     check.cluster_exists = joining.replica is not None and own.node_id != FOUNDER_ID
-    async with answering(own, joining, tls):
+    async with responding(own, joining, tls):
         await check.run(report)
     joining.own.members_as_of = own.members_as_of
     joining.joins = is_empty and check.cluster_exists
@@ -108,11 +108,11 @@ def directories_state(joining: Joining) -> Directories:
 
 
 @asynccontextmanager
-async def answering(own: Identity, joining: Joining, tls: PeerTls | None) -> AsyncIterator[None]:
+async def responding(own: Identity, joining: Joining, tls: PeerTls | None) -> AsyncIterator[None]:
     """Respond to the join checks of other nodes meanwhile, since all may start at once."""
     transport = Transport(own, {}, joining.known, InactiveReceiver(), tls)
     if joining.replica is not None:
-        transport.answer_replica_set = joining.replica.responder.answer
+        transport.respond_to_replica_set = joining.replica.responder.respond
     await transport.listen([bound.dup() for bound in joining.sockets])
     try:
         yield
@@ -140,7 +140,7 @@ async def join_cluster(
     engine.peers.comparer.begin(settings.raft.compare_interval_s)
     if joining.replica is not None:
         joining.replica.responder.reconciler = engine.peers.reconciler
-        peers.answer_replica_set = joining.replica.responder.answer
+        peers.respond_to_replica_set = joining.replica.responder.respond
     await peers.listen(joining.sockets)
     return peers
 

@@ -177,7 +177,7 @@ class Node:
         parts, health = await self._open_services(engine, roles, peers, own)
         self._exit_stack.callback(self._view.close)
         self._view.serving(parts)
-        await self._operators.answer()
+        await self._operators.serve()
         hosts = [host for host, _ in parts.listener.addresses]
         endpoint = with_port_of(self._settings.api.address, parts.listener)
         banner.announce(self._settings, endpoint, hosts, self._log)

@@ -169,7 +169,7 @@ class PieceRequest(_message.Message):
     for_node_state: bool
     def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_node_state: _Optional[bool] = ...) -> None: ...
 
-class PieceAnswer(_message.Message):
+class PieceResponse(_message.Message):
     __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "node_state")
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]

@@ -49,7 +49,7 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print the errors t
 
 import grpc
 
-Answer = TypeVar("Answer", bound=Message)
+Response = TypeVar("Response", bound=Message)
 SERVICE = "/regatta.following.v1.Leader"
 READS = {f"{SERVICE}/{method}" for method in ("Digests", "Report", "Locate", "Identify")}
 HEALTH = "/grpc.health.v1.Health/Check"
@@ -209,11 +209,15 @@ class LeaderConnection:
         return HandOverResponse.FromString(encoded)
 
     async def stream(
-        self, path: str, request: Message, answer: type[Answer], timeout_s: float | None = None
-    ) -> AsyncGenerator[Answer]:
+        self,
+        path: str,
+        request: Message,
+        response_type: type[Response],
+        timeout_s: float | None = None,
+    ) -> AsyncGenerator[Response]:
         """Yield a stream's responses; without a timeout, silence ends it. Raises RegattaError."""
         silence_s = timeout_s or limits.leader_silence_s_max
-        begin: Any = (await self._open()).unary_stream(path, None, answer.FromString)
+        begin: Any = (await self._open()).unary_stream(path, None, response_type.FromString)
         call = begin(request.SerializeToString(), timeout=timeout_s, metadata=self._metadata)
         try:
             while True:

@@ -17,13 +17,13 @@ from tests.fuzz.mutation import below, pick
 
 HEADERS = headers_for(parse_address("localhost:1"), "token")
 REQUESTS = (b"", b"short", bytes(70_000), b"x", b"y", b"z")
-ANSWER_BYTES_MAX = 30_000
+RESPONSE_BYTES_MAX = 30_000
 BEGIN = [(b":status", b"200"), (b"content-type", b"application/grpc")]
 
 
 def begun() -> tuple[Session, list[Call], bytes]:
     """Return a session with open calls, and the bytes that it has sent."""
-    session = Session(HEADERS, ANSWER_BYTES_MAX)
+    session = Session(HEADERS, RESPONSE_BYTES_MAX)
     calls = [session.begin("/test/Call", request, 5.0, ()) for request in REQUESTS]
     return session, calls, session.output(1 << 20)
 
@@ -63,14 +63,14 @@ def conversations(_: Path) -> Iterator[Callable[[Random], None]]:
         assert not session.calls
         for call in calls:
             assert call.code >= 0
-            assert (call.code == 0) == (call.answer is not None)
-            assert len(call.answer or b"") <= ANSWER_BYTES_MAX
+            assert (call.code == 0) == (call.response is not None)
+            assert len(call.response or b"") <= RESPONSE_BYTES_MAX
 
     yield run
 
 
 @contextmanager
-def answers(_: Path) -> Iterator[Callable[[Random], None]]:
+def responses(_: Path) -> Iterator[Callable[[Random], None]]:
     """Check that valid responses decode as with protobuf, and invalid ones fail cleanly."""
 
     def run(chance: Random) -> None:
@@ -79,8 +79,8 @@ def answers(_: Path) -> Iterator[Callable[[Random], None]]:
             pair[name] = pick(chance, messages.NUMBERS)
         reads = [{"kvs": [pair] * below(chance, 3)} for _ in range(1 + below(chance, 4))]
         several = TxnResponse(responses=[{"response_range": read} for read in reads])
-        for name, answer in ("decode_pair", RangeResponse(**reads[0])), ("decode_pairs", several):
-            decode, encoded = getattr(_messages, name), answer.SerializeToString()
+        for name, response in ("decode_pair", RangeResponse(**reads[0])), ("decode_pairs", several):
+            decode, encoded = getattr(_messages, name), response.SerializeToString()
             assert facts(decode(encoded)) == facts(getattr(by_protobuf, name)(encoded))
             with suppress(Internal):
                 decode(messages.changed(chance, encoded))

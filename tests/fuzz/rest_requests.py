@@ -222,7 +222,7 @@ def disturb(chance: Random, talk: Conversation, data: bytes) -> None:
         if turn < 8:
             session.sweep(now_s)
         elif turn < 16:
-            talk.writes.answer_some(chance)
+            talk.writes.respond_to_some(chance)
         elif turn < 20 and talk.peer.calls:
             respond(talk.peer.calls.pop())
         elif turn < 24:
@@ -230,7 +230,7 @@ def disturb(chance: Random, talk: Conversation, data: bytes) -> None:
         if chance.random() < 0.5:
             session.output(pick(chance, (1, 100, 65_536)))
     session.close()
-    talk.writes.answer_some(chance)
+    talk.writes.respond_to_some(chance)
     talk.complete()
     assert talk.peer.read() == b""
 
@@ -309,15 +309,15 @@ def over_http1(handler: NativeHandler, writes: Writes, request: Request) -> Serv
 def over_http2(handler: NativeHandler, writes: Writes, request: Request) -> Served:
     """Send a request over HTTP/2."""
     with h2peer.peer(handler) as peer:
-        answer = peer.ask(request.body, h2peer.http_headers(*request[:2], *request.headers))
+        response = peer.ask(request.body, h2peer.http_headers(*request[:2], *request.headers))
         commands = complete_writes(writes)
         peer.exchange()
     if peer.calls:
-        assert (answer.headers, commands) == ({}, [])
+        assert (response.headers, commands) == ({}, [])
         return None
-    assert (answer.closed, answer.reset_code) == (True, None)
-    status = int(answer.headers.pop(b":status"))
-    return Response(b"1.1", status, answer.headers, bytes(answer.body)), commands
+    assert (response.closed, response.reset_code) == (True, None)
+    status = int(response.headers.pop(b":status"))
+    return Response(b"1.1", status, response.headers, bytes(response.body)), commands
 
 
 def named_in(request: Request) -> tuple[bytes, bytes | None, bytes]:

@@ -95,7 +95,7 @@ def nothing() -> None:
 # HTTP/2: any client input yields valid frames and leaks no streams.
 
 
-def answer(call: Call) -> None:
+def respond(call: Call) -> None:
     """Echo a request. The length of its path determines the gRPC status."""
 
     def go_on() -> None:
@@ -141,7 +141,7 @@ def http2(directory: Path) -> Iterator[Run]:
 
         def run(chance: Random) -> None:
             data = changed_conversation(chance)
-            session = Session(handler, answer, nothing)
+            session = Session(handler, respond, nothing)
             step = pick(chance, (1 << 20, 1 << 20, 1 + below(chance, 300), 9))
             bytes_max = pick(chance, (1, 100, 65_536))
             output = []
@@ -149,13 +149,13 @@ def http2(directory: Path) -> Iterator[Run]:
             for offset in range(0, len(data), step):
                 session.receive(data[offset : offset + step])
                 if chance.random() < 0.5:
-                    kept.answer_some(chance)
+                    kept.respond_to_some(chance)
                 if chance.random() < 0.7:
                     output.append(drain(session, bytes_max))
             if chance.random() < 0.8:
                 check_output(b"".join(output) + drain(session, bytes_max))
             session.close()
-            kept.answer_some(chance)
+            kept.respond_to_some(chance)
             kept.forget()
             assert live_streams() == 0
 
@@ -181,9 +181,9 @@ def reads_of_keys(directory: Path) -> Iterator[Run]:
             session.close()
             if found:
                 asked = TxnRequest.FromString(body)
-                answers = TxnResponse.FromString(found[0].payload[5:]).responses
+                responses = TxnResponse.FromString(found[0].payload[5:]).responses
                 assert not asked.compare
-                assert [one.response_range.count for one in answers] == [
+                assert [one.response_range.count for one in responses] == [
                     one.request_range.key in messages.KEYS[:-1] for one in asked.success
                 ]
 
@@ -218,7 +218,7 @@ def is_plain(body: bytes) -> bool:
     ) == len(messages.split(body))
 
 
-def expected_answer(body: bytes, revision: int) -> RangeResponse | None:
+def expected_response(body: bytes, revision: int) -> RangeResponse | None:
     """Return the expected response to a native request, or None if the table does not exist."""
     request = RangeRequest.FromString(body)
     if request.table != messages.TABLE:
@@ -255,16 +255,16 @@ def ranges(directory: Path) -> Iterator[Run]:
             session.receive(call(b"Range", body))
             frames, _ = parse_frames(drain(session, 65_536))
             session.close()
-            answered = [frame.payload for frame in frames if frame.kind == DATA]
+            responded = [frame.payload for frame in frames if frame.kind == DATA]
             if declined:
                 assert not (is_plain(body) and is_native(body)), "declined a request it must serve"
                 return
             assert is_native(body), "served a request it must decline"
-            expected = expected_answer(body, revision=1)
+            expected = expected_response(body, revision=1)
             if expected is None:
-                assert answered == []
+                assert responded == []
             else:
-                assert RangeResponse.FromString(b"".join(answered)[5:]) == expected
+                assert RangeResponse.FromString(b"".join(responded)[5:]) == expected
 
         yield run
 
@@ -449,14 +449,14 @@ def json_bodies(directory: Path) -> Iterator[Run]:
         headers: dict[str, str] = {}
         if chance.random() < 0.1:
             headers["Grpc-Timeout"] = pick(chance, ("1S", "x", "", "99999999H", "-1S", "1s"))
-        status, _, answer = await rest.handle(method, pick(chance, PATHS), headers, body)
-        assert status in GOOD_STATUSES, f"status {status}: {answer!r}"
+        status, _, response = await rest.handle(method, pick(chance, PATHS), headers, body)
+        assert status in GOOD_STATUSES, f"status {status}: {response!r}"
         if status == 400:
-            error: dict[str, Any] = json.loads(answer)
+            error: dict[str, Any] = json.loads(response)
             assert error["message"]
             assert error["code"] in (Code.INVALID_ARGUMENT, Code.FAILED_PRECONDITION)
         elif status == 200:
-            json.loads(answer)
+            json.loads(response)
 
     def run(chance: Random) -> None:
         body = documents.document(chance)
@@ -643,7 +643,7 @@ TARGETS = {
     "load": imports.files,
     "keys": reads_of_keys,
     "client": client.conversations,
-    "answers": client.answers,
+    "answers": client.responses,
     "etcd-command": etcd_commands.commands,
     "etcd-call": etcd_requests.calls,
     "etcd-read": etcd_requests.reads,

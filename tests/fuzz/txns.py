@@ -17,7 +17,7 @@ from regatta.pb.mvcc_pb2 import (
     Txn,
 )
 from regatta.pb.regatta_pb2 import DeleteRangeResponse, ResponseHeader, TxnRequest, TxnResponse
-from regatta.tables.kv._txn_request import TxnBytes, delete_answer, txn_answer
+from regatta.tables.kv._txn_request import TxnBytes, delete_response, txn_response
 from regatta.tables.kv._work import command_work_us
 from tests.fuzz import messages
 from tests.fuzz.mutation import below, pick
@@ -41,7 +41,7 @@ def check_rules(request: TxnRequest) -> None:
         check_part(operation)
 
 
-def answer_bytes(operation: RequestOp) -> int:
+def response_bytes(operation: RequestOp) -> int:
     """Return the maximum response size of one operation."""
     kind = operation.WhichOneof("request")
     if kind is None:
@@ -88,8 +88,8 @@ def check_request(body: bytes) -> None:
     assert found.table == request.table
     assert found.reads_only == all(one.HasField("request_range") for one in operations)
     assert found.adds_data == any(one.HasField("request_put") for one in operations)
-    sizes = (sum(map(answer_bytes, each)) for each in (request.success, request.failure))
-    assert found.answer_bytes_max == min(max(sizes), limits.txn_answer_bytes_max)
+    sizes = (sum(map(response_bytes, each)) for each in (request.success, request.failure))
+    assert found.response_bytes_max == min(max(sizes), limits.txn_response_bytes_max)
     assert fault_of(found.check) == fault_of(lambda: check_rules(request))
     txn = Txn(compare=request.compare, success=request.success, failure=request.failure)
     # Fields are copied verbatim and may be encoded non-canonically, so compare parsed messages.
@@ -110,7 +110,7 @@ def check_count(body: bytes, count: int) -> None:
         assert "--txn.max-operations" in fault[1]
 
 
-def check_answers(chance: Random) -> None:
+def check_responses(chance: Random) -> None:
     """Check that natively assembled responses equal those built with protobuf."""
     pairs = [KeyValue(key=pick(chance, messages.KEYS)) for _ in range(below(chance, 4))]
     deletion = ResponseOp.DeleteRange(deleted=below(chance, 3), prev_kvs=pairs)
@@ -119,14 +119,14 @@ def check_answers(chance: Random) -> None:
         responses.append(ResponseOp(response_put=ResponseOp.Put()))
     result = CommandResult(responses=responses, revision=below(chance, 2)).SerializeToString()
     head = TxnResponse(header=HEADER, succeeded=chance.random() < 0.5)
-    answer = TxnResponse.FromString(txn_answer(head.SerializeToString(), result))
+    response = TxnResponse.FromString(txn_response(head.SerializeToString(), result))
     head.responses.extend(responses)
-    assert answer == head
+    assert response == head
     deleted = DeleteRangeResponse(header=HEADER)
-    answer_bytes = delete_answer(deleted.SerializeToString(), result)
+    response_bytes = delete_response(deleted.SerializeToString(), result)
     deleted.deleted = deletion.deleted
     deleted.prev_kvs.extend(pairs)
-    assert DeleteRangeResponse.FromString(answer_bytes) == deleted
+    assert DeleteRangeResponse.FromString(response_bytes) == deleted
 
 
 def check(chance: Random) -> None:
@@ -136,4 +136,4 @@ def check(chance: Random) -> None:
         table=messages.TABLE, compare=txn.compare, success=txn.success, failure=txn.failure
     )
     check_request(messages.changed(chance, proper.SerializeToString()))
-    check_answers(chance)
+    check_responses(chance)

@@ -61,7 +61,7 @@ class Writes:
         """Report that the disk has space for *count* commands."""
         return size > 0 and count > 0
 
-    def answer_some(self, chance: Random) -> None:
+    def respond_to_some(self, chance: Random) -> None:
         """Complete some pending writes, in random order and with random outcomes."""
         waiting = self.log.proposed
         while waiting and chance.random() < 0.9:
@@ -183,7 +183,7 @@ def check(writes: Writes, ask: Callable[[type[Request], bytes], Session], chance
         assert not is_for_the_router(kind, body)
     elif body == proper and expected is not None:
         assert is_for_the_router(kind, body), "declined a request it must serve"
-    writes.answer_some(chance)
+    writes.respond_to_some(chance)
     session.output(65_536)
     session.close()
     writes.forget()

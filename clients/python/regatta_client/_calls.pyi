@@ -16,7 +16,7 @@ class Call:
     def code(self) -> int:
         """The gRPC status code, or -1 until the call has ended."""
     @property
-    def answer(self) -> bytes | None:
+    def response(self) -> bytes | None:
         """The response message, if the call succeeded."""
     @property
     def messages(self) -> deque[bytes]:
@@ -35,7 +35,7 @@ class Call:
 class Session:
     """The client side of an HTTP/2 connection, without the socket."""
 
-    def __init__(self, headers: Iterable[tuple[str, str]], answer_bytes_max: int) -> None:
+    def __init__(self, headers: Iterable[tuple[str, str]], response_bytes_max: int) -> None:
         """Every call sends *headers*, which start with all pseudo-headers except `:path`."""
     @property
     def calls(self) -> dict[int, Call]:

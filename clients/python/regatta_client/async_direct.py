@@ -178,8 +178,8 @@ class AsyncDirect:
             except BaseException:
                 shared.give_up(link, call)
                 raise
-        if (answer := call.answer) is not None:
-            return answer
+        if (response := call.response) is not None:
+            return response
         raise error_of_call(call, self._url)
 
     async def listen(self, path: str, request: bytes, until_s: float) -> AsyncStream | None:

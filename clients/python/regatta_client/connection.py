@@ -46,15 +46,20 @@ class Connection:
             with suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(lambda: loop.create_task(channel.close()))
 
-    def method(self, kind: str, path: str, answer: type[Message] | None) -> Any:
+    def method(self, kind: str, path: str, response_type: type[Message] | None) -> Any:
         """Return a callable for an RPC; *kind* is gRPC's name for its type, like "unary_unary".
 
-        If the response type *answer* is None, the callable takes and returns encoded messages.
+        If the response type *response_type* is None, the callable takes and returns encoded
+        messages.
         """
         self.note_request()
         method = self._methods.get(path)
         if method is None:
-            codec = (lambda one: one.SerializeToString(), answer.FromString) if answer else ()
+            codec = (
+                (lambda one: one.SerializeToString(), response_type.FromString)
+                if response_type
+                else ()
+            )
             with self.closable():
                 method = getattr(self.channel, kind)(path, *codec)
             if self._is_intercepted and kind == "unary_stream":
@@ -66,7 +71,7 @@ class Connection:
         """Record that a response is expected."""
         self._asked_s = min(self._asked_s, clock.monotonic())
 
-    def note_answer(self) -> None:
+    def note_response(self) -> None:
         """Record that a response has arrived."""
         self._asked_s = math.inf
 
@@ -77,7 +82,7 @@ class Connection:
         if text == OUT_OF_TIME:
             self.is_lost |= now_s - self._asked_s >= silent_s_max
             return
-        self.note_answer()
+        self.note_response()
         if text.startswith(self._stale_texts):
             self.is_lost |= now_s - self._opened_s >= connect_timeout_s
 
@@ -95,7 +100,7 @@ class Connection:
         """Record the outcome of the call in this block."""
         try:
             yield
-            self.note_answer()
+            self.note_response()
         except BaseException as error:
             self.note_failure(error)
             self._check_closed(error)

@@ -13,7 +13,7 @@ from regatta_client.address import Address
 from regatta_client.errors import NoConnection, no_connection
 from regatta_client.green import start_thread
 from regatta_client.openssl_forks import guards
-from regatta_client.settings import Settings, answer_bytes_max, connect_timeout_s
+from regatta_client.settings import Settings, connect_timeout_s, response_bytes_max
 
 next_place_s = 0.25  # delay before also trying a name's next address, as RFC 8305 suggests
 avoid_s = 60.0  # for this long, an address that has failed is tried last
@@ -179,7 +179,7 @@ class Dialer:
                 context_for(self._settings, peer_of(connected, self.address)), self.address.host
             )
             tls.shake_hands(connected, left_s)
-        session = Session(headers_for(self.address, self._settings.token), answer_bytes_max)
+        session = Session(headers_for(self.address, self._settings.token), response_bytes_max)
         link = Link(connected, tls, session)
         link.send()
         while not session.is_open:

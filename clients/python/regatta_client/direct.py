@@ -40,16 +40,16 @@ class Direct:
         except BaseException:  # such as Ctrl-C, at any point
             self._drop(link)
             raise
-        answer = call.answer
-        if answer is None and link.is_silent():
+        response = call.response
+        if response is None and link.is_silent():
             self._take_back(link, is_lost=True)
         # The rest of _take_back() is inlined, to save a function call on every request.
         elif link.has_unsent or len(self._idle) >= idle_max:
             self._drop(link)
         else:
             self._idle.append(link)
-        if answer is not None:
-            return answer
+        if response is not None:
+            return response
         raise error_of_call(call, self._url)
 
     def listen(self, path: str, request: bytes, until_s: float) -> LinkStream | None:

@@ -12,13 +12,13 @@ from regatta_client.errors import UNREADABLE, Internal
 from regatta_client.operations import Delete, Get, Put
 from regatta_client.values import Pair, Write, to_pair
 
-Answer = TypeVar("Answer", bound=Message)
+Response = TypeVar("Response", bound=Message)
 
 
-def decode(answer: bytes, kind: type[Answer]) -> Answer:
+def decode(response: bytes, kind: type[Response]) -> Response:
     """Decode a response. Raises Internal."""
     try:
-        return kind.FromString(answer)
+        return kind.FromString(response)
     except DecodeError:
         raise Internal(UNREADABLE) from None
 
@@ -42,22 +42,22 @@ def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
     return pb.TxnRequest(table=table, success=messages).SerializeToString()
 
 
-def decode_pair(answer: bytes) -> Pair | None:
+def decode_pair(response: bytes) -> Pair | None:
     """Return the first pair of a RangeResponse. Raises Internal."""
-    pairs = decode(answer, pb.RangeResponse).kvs
+    pairs = decode(response, pb.RangeResponse).kvs
     return to_pair(pairs[0]) if pairs else None
 
 
-def decode_revision(answer: bytes) -> int:
+def decode_revision(response: bytes) -> int:
     """Return the revision that a RangeResponse or TxnResponse has read, or 0. Raises Internal."""
     from google.protobuf.empty_pb2 import Empty  # slow to load
     from google.protobuf.unknown_fields import UnknownFieldSet
 
-    fields: Any = UnknownFieldSet(decode(answer, Empty))  # both messages have the same field
+    fields: Any = UnknownFieldSet(decode(response, Empty))  # both messages have the same field
     return next((one.data for one in fields if (one.field_number, one.wire_type) == (100, 0)), 0)
 
 
-def decode_pairs(answer: bytes) -> list[Pair | None]:
+def decode_pairs(response: bytes) -> list[Pair | None]:
     """Return the first pair of each read of a TxnResponse. Raises Internal."""
-    reads = (one.response_range.kvs for one in decode(answer, pb.TxnResponse).responses)
+    reads = (one.response_range.kvs for one in decode(response, pb.TxnResponse).responses)
     return [to_pair(pairs[0]) if pairs else None for pairs in reads]

@@ -281,13 +281,13 @@ class TxnResult(NamedTuple):
 def to_result(response: Any) -> Result:
     """Convert a ResponseOp message."""
     kind = response.WhichOneof("response")
-    answer = getattr(response, kind)
+    result = getattr(response, kind)
     if kind == "response_range":
-        return Result(tuple(map(to_pair, answer.kvs)), answer.count, answer.more)
+        return Result(tuple(map(to_pair, result.kvs)), result.count, result.more)
     if kind == "response_put":
-        pairs = (to_pair(answer.prev_kv),) if answer.HasField("prev_kv") else ()
+        pairs = (to_pair(result.prev_kv),) if result.HasField("prev_kv") else ()
         return Result(pairs, 0, more=False)
-    return Result(tuple(map(to_pair, answer.prev_kvs)), answer.deleted, more=False)
+    return Result(tuple(map(to_pair, result.prev_kvs)), result.deleted, more=False)
 
 
 def to_messages(operations: Operation | Iterable[Operation], name: str) -> list[pb.RequestOp]:
@@ -315,16 +315,16 @@ def listed(given: Any, kinds: tuple[type, ...], name: str, taken: str) -> list[A
     return found
 
 
-def written_ranges(request: Any, answer: Any) -> Iterator[Range]:
+def written_ranges(request: Any, response: Any) -> Iterator[Range]:
     """Yield the ranges changed by a PutRequest, a DeleteRangeRequest or a TxnRequest."""
     if not hasattr(request, "compare"):
-        if getattr(answer, "deleted", 1):
+        if getattr(response, "deleted", 1):
             yield request.key, getattr(request, "range_end", b"")
         return
-    operations = request.success if answer.succeeded else request.failure
-    for operation, response in zip(operations, answer.responses, strict=True):
+    operations = request.success if response.succeeded else request.failure
+    for operation, result in zip(operations, response.responses, strict=True):
         if operation.HasField("request_put"):
             yield operation.request_put.key, b""
-        elif response.response_delete_range.deleted:
+        elif result.response_delete_range.deleted:
             deleted = operation.request_delete_range
             yield deleted.key, deleted.range_end

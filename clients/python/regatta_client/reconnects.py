@@ -15,7 +15,7 @@ class Reconnects:
         """*nodes* are tried in order. Without any response it gives up after *timeout_s*."""
         self._nodes = nodes
         self._deadline_s = clock.monotonic() + timeout_s
-        self._answered_s = math.inf  # when the first response of the current attempt arrived
+        self._responded_s = math.inf  # when the first response of the current attempt arrived
         self._tried = 0
         self._failed = 0  # failures since the last long-lived attempt
         self.has_begun = False  # some node has responded
@@ -34,12 +34,12 @@ class Reconnects:
     @property
     def has_response(self) -> bool:
         """Whether the node of the current attempt has responded."""
-        return self._answered_s < math.inf
+        return self._responded_s < math.inf
 
     def note_response(self) -> None:
         """Record that the current node has responded."""
-        if self._answered_s == math.inf:
-            self.has_begun, self._answered_s = True, clock.monotonic()
+        if self._responded_s == math.inf:
+            self.has_begun, self._responded_s = True, clock.monotonic()
 
     def note_failure(self, error: RegattaError) -> bool:
         """Move to the next node. Return whether a retry is likely to help."""
@@ -54,9 +54,9 @@ class Reconnects:
         if is_transient:
             self.node.avoided_until_s = now_s + avoid_s
         self._tried += 1
-        has_lasted = now_s - self._answered_s > longest_wait_s
+        has_lasted = now_s - self._responded_s > longest_wait_s
         self._failed = 1 if has_lasted else self._failed + 1
-        self._answered_s = math.inf
+        self._responded_s = math.inf
         # Nodes that hang may use up the time limit. A proxy may pick another node next time.
         has_attempts_left = self._tried < max(len(self._nodes), 2)
         return is_transient and (self.has_begun or has_attempts_left or now_s < self._deadline_s)

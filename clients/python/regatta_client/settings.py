@@ -11,7 +11,7 @@ Metadata = Sequence[tuple[str, str]]
 
 MIB = 1 << 20
 endless_s = 30 * 24 * 3600.0  # the timeout of calls whose duration is unknown
-answer_bytes_max = 32 * MIB  # a transaction may return 16 MiB
+response_bytes_max = 32 * MIB  # a transaction may return 16 MiB
 connect_timeout_s = 3.0  # short, since trying another node is better than waiting
 silent_s_max = 1.0  # a connection counts as lost if a call times out after this much silence
 # Detects a node that is gone without closing the connection. Nodes reject more frequent pings.
@@ -35,7 +35,7 @@ class Settings(NamedTuple):
     def options(self, address: Address) -> list[tuple[str, Any]]:
         """Return gRPC's options for a connection."""
         options: list[tuple[str, Any]] = [
-            ("grpc.max_receive_message_length", answer_bytes_max),
+            ("grpc.max_receive_message_length", response_bytes_max),
             ("grpc.min_reconnect_backoff_ms", int(connect_timeout_s * 1000)),  # limits connecting
             # Reconnect quickly to a restarted node.
             ("grpc.initial_reconnect_backoff_ms", 100),

@@ -7,8 +7,8 @@ from libc.string cimport memcmp, memcpy, strlen
 from regatta.base.clock cimport boot_ns, clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._handler cimport (
-    ANSWERED, FALLBACK, PENDING, SET_ASIDE, NativeHandler, Reply, Responder, reply_lend, reply_shrink,
-    reply_take_back,
+    RESPONDED, FALLBACK, PENDING, SET_ASIDE, NativeHandler, Reply, Responder, reply_lend,
+    reply_shrink, reply_take_back,
 )
 from regatta.base.http2._stream cimport Stream
 from regatta.base.measure._native_counters cimport NativeCalls
@@ -112,8 +112,8 @@ cdef class PendingCall:
             return
         self.calls.end_pending(CANCELLED if self.stream == NULL else code, clock_ns() - self.begun_ns)
         if self.stream != NULL:
-            self.responder.answer_pending(self.stream, response.data, response.size,
-                                          code | STATUS_WITHOUT_DETAILS if code else OK, text)
+            self.responder.respond_to_pending(self.stream, response.data, response.size,
+                                              code | STATUS_WITHOUT_DETAILS if code else OK, text)
         self.responder = self.calls = None
 
     cdef int fail(self, object error) except -1:
@@ -363,7 +363,7 @@ cdef class EtcdHandler(NativeHandler):
             self.ranges.count_timed(OK, clock_ns() - reply.stream.set_aside_ns)
         else:
             self.ranges.count(OK)
-        return ANSWERED
+        return RESPONDED
 
     cdef int read_when_confirmed(self, Reply *reply) except -1:
         cdef ConfirmedRead read = ConfirmedRead.__new__(ConfirmedRead)

@@ -81,7 +81,7 @@ cdef class WatchOutlet:
         stream = self.call.stream
         if stream == NULL:
             return False
-        cdef size_t unsent = stream.answer.size - stream.sent
+        cdef size_t unsent = stream.response.size - stream.sent
         return unsent > unsent_bytes_max + self.round_bytes or endless_must_wait(
             &self.call.streams.output_limit, unsent > 0)
 

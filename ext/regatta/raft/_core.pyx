@@ -456,10 +456,10 @@ cdef list own_messages(RaftState state, Ready ready):
     for message in state.messages_after_append:
         if message.to == state.node:
             messages.append(message)
-    if needs_append_answer(state, ready):
-        messages.append(append_answer(state, ready))
+    if needs_append_response(state, ready):
+        messages.append(append_response(state, ready))
     if ready.committed_entries:
-        messages.append(apply_answer(state, ready))
+        messages.append(apply_response(state, ready))
     return messages
 
 
@@ -485,38 +485,38 @@ cdef Message append_request(RaftState state, Ready ready):
         request.vote = ready.hard_state.vote
         request.commit = ready.hard_state.commit
     request.responses = state.messages_after_append[:]
-    if needs_append_answer(state, ready):
-        request.responses.append(append_answer(state, ready))
+    if needs_append_response(state, ready):
+        request.responses.append(append_response(state, ready))
     return request
 
 
-cdef bint needs_append_answer(RaftState state, Ready ready) except -1:
+cdef bint needs_append_response(RaftState state, Ready ready) except -1:
     return len(state.log.unstable) > 0 or ready.snapshot is not None
 
 
-cdef Message append_answer(RaftState state, Ready ready):
+cdef Message append_response(RaftState state, Ready ready):
     # Name the last entry even if an earlier Ready contained it. Appends are written in order, and
     # the earlier response is ignored if the term has changed since.
-    cdef Message answer = message_new(MSG_STORAGE_APPEND_RESP, state.node)
-    answer.sender = append_thread()
-    answer.term = state.term
+    cdef Message response = message_new(MSG_STORAGE_APPEND_RESP, state.node)
+    response.sender = append_thread()
+    response.term = state.term
     if state.log.unstable:
-        answer.index = state.log.last_index()
-        answer.log_term = state.log.last_term()
-    answer.snapshot = ready.snapshot
-    return answer
+        response.index = state.log.last_index()
+        response.log_term = state.log.last_term()
+    response.snapshot = ready.snapshot
+    return response
 
 
 cdef Message apply_request(RaftState state, Ready ready):
     cdef Message request = message_new(MSG_STORAGE_APPLY, apply_thread())
     request.sender = state.node
     request.entries = ready.committed_entries
-    request.responses = [apply_answer(state, ready)]
+    request.responses = [apply_response(state, ready)]
     return request
 
 
-cdef Message apply_answer(RaftState state, Ready ready):
-    cdef Message answer = message_new(MSG_STORAGE_APPLY_RESP, state.node)
-    answer.sender = apply_thread()
-    answer.entries = ready.committed_entries
-    return answer
+cdef Message apply_response(RaftState state, Ready ready):
+    cdef Message response = message_new(MSG_STORAGE_APPLY_RESP, state.node)
+    response.sender = apply_thread()
+    response.entries = ready.committed_entries
+    return response

@@ -57,7 +57,7 @@ cdef int ask_for_votes(RaftState state, int type, uint64_t term, bytes context) 
     for node in state.membership.configuration.all_voters():
         if node == state.node:
             # The candidate's own vote counts only once it is durable, so send it as a message.
-            message = message_new(answer_to(type), node)
+            message = message_new(response_type_of(type), node)
             message.term = term
         else:
             if state.logger is not None:
@@ -73,7 +73,7 @@ cdef int ask_for_votes(RaftState state, int type, uint64_t term, bytes context) 
     return 0
 
 
-cdef int answer_to(int type) noexcept:
+cdef int response_type_of(int type) noexcept:
     return MSG_PRE_VOTE_RESP if type == MSG_PRE_VOTE else MSG_VOTE_RESP
 
 
@@ -115,7 +115,7 @@ cdef bint accept_term(RaftState state, Message message) except -1:
         return True             # local messages have no term
     if message.term > state.term:
         return accept_higher_term(state, message)
-    answer_lower_term(state, message)
+    respond_to_lower_term(state, message)
     return False
 
 
@@ -151,9 +151,9 @@ cdef uint64_t promised_ticks(RaftState state) noexcept:
     return ticks
 
 
-cdef int answer_lower_term(RaftState state, Message message) except -1:
+cdef int respond_to_lower_term(RaftState state, Message message) except -1:
     cdef int type = message.type
-    cdef Message answer
+    cdef Message response
     if (state.check_quorum or state.pre_vote) and type in (MSG_HEARTBEAT, MSG_APP):
         # Notify the former leader of the higher term. With check_quorum or pre_vote, it would not
         # learn the term from vote requests.
@@ -163,10 +163,10 @@ cdef int answer_lower_term(RaftState state, Message message) except -1:
         if state.logger is not None:
             state.say(INFO,
                       f"{vote_head(state)} rejected {vote_tail(state, message, 'from')}")
-        answer = message_new(MSG_PRE_VOTE_RESP, message.sender)
-        answer.term = state.term
-        answer.reject = True
-        state.send(answer)
+        response = message_new(MSG_PRE_VOTE_RESP, message.sender)
+        response.term = state.term
+        response.reject = True
+        state.send(response)
     elif type == MSG_STORAGE_APPEND_RESP and message.index:
         # Another leader may have replaced these entries since.
         if state.logger is not None:
@@ -184,7 +184,7 @@ cdef int answer_lower_term(RaftState state, Message message) except -1:
 
 cdef int handle_vote_request(RaftState state, Message message) except -1:
     cdef bint is_pre = message.type == MSG_PRE_VOTE
-    cdef Message answer = message_new(answer_to(message.type), message.sender)
+    cdef Message response = message_new(response_type_of(message.type), message.sender)
     cdef bint is_free = (state.vote == message.sender
                          or (state.vote == 0 and state.leader == 0)
                          or (is_pre and message.term > state.term))
@@ -193,7 +193,7 @@ cdef int handle_vote_request(RaftState state, Message message) except -1:
             state.say(INFO,
                       f"{vote_head(state)} cast {vote_tail(state, message, 'for')}")
         # Use the request's term: a pre-candidate would ignore a response with the local term.
-        answer.term = message.term
+        response.term = message.term
         if not is_pre:
             state.election_elapsed = 0
             state.vote = message.sender
@@ -201,9 +201,9 @@ cdef int handle_vote_request(RaftState state, Message message) except -1:
         if state.logger is not None:
             state.say(INFO,
                       f"{vote_head(state)} rejected {vote_tail(state, message, 'from')}")
-        answer.term = state.term
-        answer.reject = True
-    return state.send(answer)
+        response.term = state.term
+        response.reject = True
+    return state.send(response)
 
 
 cdef str vote_head(RaftState state):

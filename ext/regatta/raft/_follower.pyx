@@ -101,52 +101,52 @@ cdef int check_entries(RaftState state, Message message) except -1:
 
 
 cdef int append(RaftState state, Message message) except -1:
-    cdef Message answer = message_new(MSG_APP_RESP, message.sender)
+    cdef Message response = message_new(MSG_APP_RESP, message.sender)
     cdef uint64_t last_sent = message.index + <uint64_t>len(message.entries)
     if message.index < state.log.committed:
         # A stale message. The leader has all entries that are committed here.
-        answer.index = state.log.committed
+        response.index = state.log.committed
     elif state.log.append_after(message.index, message.log_term, message.entries):
         # Entries after last_sent may come from an older leader, and must not be committed.
         state.log.commit_to(min(message.commit, last_sent))
-        answer.index = last_sent
+        response.index = last_sent
     else:
-        refuse_append(state, message, answer)
-    return state.send(answer)
+        refuse_append(state, message, response)
+    return state.send(response)
 
 
-cdef int refuse_append(RaftState state, Message message, Message answer) except -1:
+cdef int refuse_append(RaftState state, Message message, Message response) except -1:
     cdef uint64_t hint_term = 0
     if state.logger is not None:
         state.say(DEBUG, f"{state.node:x} [logterm: "
                          f"{state.log.term_or_zero(message.index)}, index: {message.index}] "
                          f"rejected MsgApp [logterm: {message.log_term}, index: "
                          f"{message.index}] from {message.sender:x}")
-    answer.index = message.index
-    answer.reject = True
+    response.index = message.index
+    response.reject = True
     # The hint lets the leader skip indexes where this log has higher terms than the leader's.
-    answer.reject_hint = state.log.last_within_term(
+    response.reject_hint = state.log.last_within_term(
         min(message.index, state.log.last_index()), message.log_term, &hint_term)
-    answer.log_term = hint_term
+    response.log_term = hint_term
     return 0
 
 
 cdef int heartbeat(RaftState state, Message message) except -1:
-    cdef Message answer = message_new(MSG_HEARTBEAT_RESP, message.sender)
+    cdef Message response = message_new(MSG_HEARTBEAT_RESP, message.sender)
     state.log.commit_to(message.commit)
-    answer.context = message.context
-    return state.send(answer)
+    response.context = message.context
+    return state.send(response)
 
 
 cdef int install(RaftState state, Snapshot snapshot) except -1:
-    cdef Message answer = message_new(MSG_APP_RESP, state.leader)
+    cdef Message response = message_new(MSG_APP_RESP, state.leader)
     cdef bint is_restored = restore(state, snapshot)
-    answer.index = state.log.last_index() if is_restored else state.log.committed
+    response.index = state.log.last_index() if is_restored else state.log.committed
     if state.logger is not None:
         outcome = "restored" if is_restored else "ignored"
         state.say(INFO, f"{state.node:x} [commit: {state.log.committed}] {outcome} snapshot "
                         f"[index: {snapshot.index}, term: {snapshot.term}]")
-    return state.send(answer)
+    return state.send(response)
 
 
 cdef bint restore(RaftState state, Snapshot snapshot) except -1:

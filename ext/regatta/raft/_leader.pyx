@@ -1,8 +1,8 @@
 from libc.stdint cimport uint64_t
 
 from regatta.raft._log_replication cimport (
-    append_accepted, append_refused, broadcast_append, broadcast_heartbeat, heartbeat_answered,
-    peer_unreachable, send_append, snapshot_reported,
+    append_accepted, append_refused, broadcast_append, broadcast_heartbeat,
+    handle_heartbeat_response, peer_unreachable, send_append, snapshot_reported,
 )
 from regatta.raft._message cimport (
     ENTRY_NORMAL, MSG_APP_RESP, MSG_HEARTBEAT_RESP, MSG_PROP, MSG_READ_INDEX, MSG_READ_INDEX_RESP,
@@ -95,9 +95,9 @@ cdef int leader_step(RaftState state, Message message) except -1:
             state.say(DEBUG,
                       f"{state.node:x} no progress available for {message.sender:x}")
     elif type == MSG_APP_RESP:
-        append_answered(state, peer, message)
+        handle_append_response(state, peer, message)
     elif type == MSG_HEARTBEAT_RESP:
-        heartbeat_answered(state, peer)
+        handle_heartbeat_response(state, peer)
         if message.context:
             read_confirmed(state, peer, message.context)
     elif type == MSG_SNAP_STATUS:
@@ -109,7 +109,7 @@ cdef int leader_step(RaftState state, Message message) except -1:
     return 0
 
 
-cdef int append_answered(RaftState state, Progress peer, Message message) except -1:
+cdef int handle_append_response(RaftState state, Progress peer, Message message) except -1:
     cdef uint64_t last_index = state.log.last_index()
     cdef uint64_t committed = state.log.committed
     if message.reject:
@@ -275,7 +275,7 @@ cdef int serve_reads(RaftState state) except -1:
         return 0
     if is_alone(state) or holds_lease(state):
         for requester, context in state.reads.take_waiting():
-            answer_read(state, committed, requester, context)
+            respond_to_read(state, committed, requester, context)
     elif not state.reads.rounds:
         beat(state)           # if a round is in progress, they wait for the next one
     return 0
@@ -293,7 +293,7 @@ cdef int beat(RaftState state) except -1:
 cdef int release_reads(RaftState state) except -1:
     for index, requester, context in (
             state.reads.take_confirmed(state.membership.configuration)):
-        answer_read(state, index, requester, context)
+        respond_to_read(state, index, requester, context)
     return serve_reads(state)
 
 
@@ -302,12 +302,12 @@ cdef int read_confirmed(RaftState state, Progress peer, bytes token) except -1:
     # must have stored this term, which is certain once it has acknowledged an entry of the term.
     if state.lease_reads and peer.match < state.first_own_index:
         return 0
-    state.reads.answer(peer.node, token)
+    state.reads.acknowledge(peer.node, token)
     return release_reads(state)
 
 
-cdef int answer_read(RaftState state, uint64_t index, uint64_t requester,
-                     bytes context) except -1:
+cdef int respond_to_read(RaftState state, uint64_t index, uint64_t requester,
+                         bytes context) except -1:
     cdef Message message
     if requester == 0 or requester == state.node:
         state.read_states.append(ReadState(index, context))

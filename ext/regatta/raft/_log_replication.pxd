@@ -18,7 +18,7 @@ cdef bint advance_commit(RaftState state) except -1
 # Handle responses from *peer*. append_accepted may commit entries, and returns False if stale.
 cdef bint append_accepted(RaftState state, Progress peer, Message message) except -1
 cdef int append_refused(RaftState state, Progress peer, Message message) except -1
-cdef int heartbeat_answered(RaftState state, Progress peer) except -1
+cdef int handle_heartbeat_response(RaftState state, Progress peer) except -1
 
 # Handle the driver's reports about *peer*.
 cdef int peer_unreachable(RaftState state, Progress peer) except -1

@@ -161,7 +161,7 @@ cdef int append_refused(RaftState state, Progress peer, Message message) except 
     return 0
 
 
-cdef int heartbeat_answered(RaftState state, Progress peer) except -1:
+cdef int handle_heartbeat_response(RaftState state, Progress peer) except -1:
     peer.recently_active = True
     if (state.coalesces_probes and peer.sending == PROGRESS_PROBE and peer.flow_paused
             and has_unsent_append(state, peer)):

@@ -166,12 +166,12 @@ cdef class Membership:
 
     cdef tuple tally(self, dict votes):
         cdef Progress member
-        cdef Py_ssize_t granted = 0, answered = 0
+        cdef Py_ssize_t granted = 0, responded = 0
         for member in self.members:
             if not member.is_learner and member.node in votes:
-                answered += 1
+                responded += 1
                 granted += bool(votes[member.node])
-        return granted, answered - granted
+        return granted, responded - granted
 
     # --- Changes ---------------------------------------------------------------------------------
 
@@ -282,9 +282,9 @@ cdef int half_activity(list voters) noexcept:
 
 cdef int half_result(list voters, dict votes) except -1:
     cdef Progress voter
-    cdef Py_ssize_t granted = 0, answered = 0
+    cdef Py_ssize_t granted = 0, responded = 0
     for voter in voters:
         if voter.node in votes:
-            answered += 1
+            responded += 1
             granted += bool(votes[voter.node])
-    return majority_vote(granted, answered - granted, len(voters))
+    return majority_vote(granted, responded - granted, len(voters))

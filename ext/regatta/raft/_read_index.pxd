@@ -15,7 +15,7 @@ cdef class ReadIndexQueue:
     cdef list waiting           # (requester, context) of reads that belong to no round yet
     cdef list rounds            # of Round, unconfirmed, oldest first
     cdef uint64_t number        # the newest round's number; 0 before the first
-    cdef dict answered          # the newest round that each node has responded to
+    cdef dict responded         # the newest round that each node has responded to
     # When the newest confirmed round began, in the leader's ticks.
     cdef bint has_lease
     cdef uint64_t lease_start_tick
@@ -28,7 +28,7 @@ cdef class ReadIndexQueue:
     # The context of the newest round's heartbeats, empty if all rounds are confirmed.
     cdef bytes token(self)
     # Handle a heartbeat response. Its *token* may be invalid.
-    cdef int answer(self, uint64_t node, bytes token) except -1
+    cdef int acknowledge(self, uint64_t node, bytes token) except -1
     # Remove and return the reads that a quorum has confirmed, as (index, requester, context).
     cdef list take_confirmed(self, Configuration configuration)
     # Remove and return the waiting reads, as (requester, context).

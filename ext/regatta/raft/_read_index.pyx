@@ -27,7 +27,7 @@ cdef class ReadIndexQueue:
         self.waiting = []
         self.rounds = []
         self.number = 0
-        self.answered = {}
+        self.responded = {}
         self.has_lease = False
 
     cdef int add(self, uint64_t requester, bytes context) except -1:
@@ -42,7 +42,7 @@ cdef class ReadIndexQueue:
         begun.tick = tick
         begun.reads = self.take_waiting()
         self.rounds.append(begun)
-        self.answered[node] = self.number
+        self.responded[node] = self.number
         return 0
 
     cdef bytes token(self):
@@ -50,21 +50,21 @@ cdef class ReadIndexQueue:
             return b""
         return int(self.number).to_bytes(TOKEN_BYTES, "big")
 
-    cdef int answer(self, uint64_t node, bytes token) except -1:
+    cdef int acknowledge(self, uint64_t node, bytes token) except -1:
         cdef uint64_t number
         if len(token) != TOKEN_BYTES:
             return 0
         number = int.from_bytes(token, "big")
         # Responses may be reordered, and invalid ones don't count.
-        if self.answered.get(node, 0) < number <= self.number:
-            self.answered[node] = number
+        if self.responded.get(node, 0) < number <= self.number:
+            self.responded[node] = number
         return 0
 
     cdef list take_confirmed(self, Configuration configuration):
         cdef list taken = []
         cdef Round oldest
         confirmed = committed_index(
-            configuration.voters, configuration.voters_outgoing, self.answered)
+            configuration.voters, configuration.voters_outgoing, self.responded)
         while self.rounds:
             oldest = <Round>self.rounds[0]
             if oldest.number > confirmed:

@@ -36,7 +36,7 @@ cdef int NOT_FOUND = rejection(Code.NOT_FOUND)
 cdef int COMPACTED = rejection(Code.OUT_OF_RANGE, Reason.REVISION_COMPACTED)
 cdef int FUTURE_REVISION = rejection(Code.OUT_OF_RANGE, Reason.FUTURE_REVISION)
 cdef int CONFLICT = rejection(Code.ABORTED, Reason.CONFLICT)
-cdef size_t answer_bytes_max = limits.txn_answer_bytes_max
+cdef size_t response_bytes_max = limits.txn_response_bytes_max
 cdef uint64_t pairs_max = limits.delete_step_pairs_max
 
 cdef const char *VISITS_TOO_MUCH = (
@@ -105,7 +105,7 @@ cdef int _transact(Execution *run, MDB_txn *txn, Group *group, const Command *co
     etcd.txn, etcd.data, etcd.table, etcd.status = txn, run.data, &group.table, status
     etcd.recorder, etcd.deletions, etcd.out = &run.tables.recorder, &run.deletions, &run.results
     etcd.changed = group.meta.key_space.changed
-    etcd.size_max = run.results.size + (command.answer_bytes_max or answer_bytes_max)
+    etcd.size_max = run.results.size + (command.response_bytes_max or response_bytes_max)
     writing_begin(&etcd.work, pairs_max, VISITS_TOO_MUCH)
     if message_begin(&run.results, RESULT_ETCD_FIELD, &response) < 0:
         return ENOMEM

@@ -46,7 +46,7 @@ cdef uint64_t FNV_OFFSET = 14695981039346656037U
 cdef uint64_t FNV_PRIME = 1099511628211U
 cdef size_t slice_pairs = limits.slice_pairs_max
 cdef size_t slice_bytes = limits.slice_bytes_max
-cdef size_t answer_bytes_max = limits.txn_answer_bytes_max
+cdef size_t response_bytes_max = limits.txn_response_bytes_max
 
 
 @cython.final
@@ -200,7 +200,7 @@ cdef class ReadTxn:
     cdef Table table
     cdef Past past              # its revision is 0 to read the newest records
     cdef Work allowance
-    cdef Buffer answer
+    cdef Buffer output
     cdef CommandStatus status
 
     def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, bytes message not None,
@@ -217,7 +217,7 @@ cdef class ReadTxn:
         scan_end(&self.scan)
         if self.scan.cursor != NULL:
             cursor_close(self.scan.cursor)
-        buffer_free(&self.answer)
+        buffer_free(&self.output)
 
     def work(self, int64_t slice_ns):
         """Continue for *slice_ns*, without the GIL. Returns True at the end, or when cancelled."""
@@ -237,7 +237,7 @@ cdef class ReadTxn:
         if self.status.code != 0:
             return self.status.code, False, <bytes>self.status.text
         return (0, self.status.failure_branch,
-                PyBytes_FromStringAndSize(<char *>self.answer.data, self.answer.size))
+                PyBytes_FromStringAndSize(<char *>self.output.data, self.output.size))
 
     cdef int _work(self, int64_t until_ns, bint *done) noexcept nogil:
         cdef int code
@@ -287,8 +287,8 @@ cdef class ReadTxn:
         # Operations without a key were already rejected.
         if operation.type != OP_RANGE or not 1 <= operation.key.size <= USER_KEY_MAX:
             return 0
-        if (message_begin(&self.answer, 1, &self.response) < 0
-                or message_begin(&self.answer, OP_RANGE, &self.body) < 0):
+        if (message_begin(&self.output, 1, &self.response) < 0
+                or message_begin(&self.output, OP_RANGE, &self.body) < 0):
             return ENOMEM
         memset(&query, 0, sizeof(query))
         query.key, query.range_end, query.limit = operation.key, operation.range_end, operation.limit
@@ -302,7 +302,7 @@ cdef class ReadTxn:
 
     cdef int _continue_scan(self) noexcept nogil:
         """Continue the range of the current operation, for one page at most."""
-        cdef int state = scan_step(&self.scan, &self.answer, 1, slice_pairs, slice_bytes)
+        cdef int state = scan_step(&self.scan, &self.output, 1, slice_pairs, slice_bytes)
         cdef bint more = self.scan.more or state == SCAN_PAGE
         if state == SCAN_PAUSED:
             return 0
@@ -311,12 +311,12 @@ cdef class ReadTxn:
         scan_end(&self.scan)
         cursor_close(self.scan.cursor)
         self.scan.cursor = NULL
-        if (write_varint(&self.answer, 2, more) < 0
-                or write_varint(&self.answer, 3, <uint64_t>self.scan.count) < 0
-                or message_end(&self.answer, self.body) < 0
-                or message_end(&self.answer, self.response) < 0):
+        if (write_varint(&self.output, 2, more) < 0
+                or write_varint(&self.output, 3, <uint64_t>self.scan.count) < 0
+                or message_end(&self.output, self.body) < 0
+                or message_end(&self.output, self.response) < 0):
             return ENOMEM
-        if self.answer.size > answer_bytes_max:
+        if self.output.size > response_bytes_max:
             self.status.code = RESPONSE_TOO_LARGE
             self.status.text = b"the transaction's response exceeds 16 MiB; nothing was changed"
             # The response is discarded: skip the other operations.

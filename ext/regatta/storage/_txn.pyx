@@ -30,7 +30,7 @@ from regatta.base.errors import Code, Reason
 
 cdef int INTERNAL = Code.INTERNAL
 cdef int RESPONSE_TOO_LARGE = rejection(Code.RESOURCE_EXHAUSTED, Reason.RESPONSE_TOO_LARGE)
-cdef size_t answer_bytes_max = limits.txn_answer_bytes_max
+cdef size_t response_bytes_max = limits.txn_response_bytes_max
 cdef uint64_t pairs_max = limits.txn_pairs_max
 cdef uint64_t read_bytes_max = limits.txn_read_bytes_max
 cdef uint64_t compare_pairs_max = limits.txn_compare_pairs_max
@@ -44,9 +44,9 @@ cdef const char *READS_TOO_MUCH = (
 cdef const char *COMPARES_TOO_MUCH = (
     b"the transaction's comparisons read more than 10,000 keys or 64 MiB; "
     b"nothing was changed")
-cdef const char *ANSWER_TOO_LONG = (
+cdef const char *RESPONSE_TOO_LONG = (
     b"the transaction's response exceeds 16 MiB; nothing was changed")
-cdef const char *ANSWER_TOO_LONG_FOR_CLIENTS = (
+cdef const char *RESPONSE_TOO_LONG_FOR_CLIENTS = (
     b"the transaction's response exceeds 4 MiB, the default limit of many clients; "
     b"nothing was changed")
 cdef const char *WRITES_TOO_MUCH = (
@@ -118,7 +118,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **puts, Table *table, Record
     cdef Slice rest = command.txn, part
     cdef Operation operation
     cdef size_t result_before = result.size
-    cdef size_t bytes_max = command.answer_bytes_max or answer_bytes_max
+    cdef size_t bytes_max = command.response_bytes_max or response_bytes_max
     cdef bint holds
     cdef uint32_t branch
     cdef int more
@@ -145,9 +145,9 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **puts, Table *table, Record
         if code != 0:
             return status_from_code(code, work, status)
         if result.size - result_before > bytes_max:
-            status.code, status.text = RESPONSE_TOO_LARGE, ANSWER_TOO_LONG
-            if command.answer_bytes_max:
-                status.text = ANSWER_TOO_LONG_FOR_CLIENTS
+            status.code, status.text = RESPONSE_TOO_LARGE, RESPONSE_TOO_LONG
+            if command.response_bytes_max:
+                status.text = RESPONSE_TOO_LONG_FOR_CLIENTS
             return 0
 
 

@@ -19,7 +19,7 @@ class Call:
     """The value of grpc-timeout; always None for plain HTTP."""
     encoding: str
     """The compression of the request's messages, "identity" for none."""
-    answer_encoding: str
+    response_encoding: str
     """The compression for responses: *encoding* if the client accepts it, else "identity"."""
     listener: Callable[[], None] | None
     """Called on a message, end of request or cancellation, and when *writable* may be True."""

@@ -7,7 +7,7 @@ from regatta_client._calls import Session
 class Tally:
     """Request results, accumulated over any number of clients."""
 
-    answered: int
+    responded: int
     """The number of successful requests."""
     failures: dict[str, int]
     """The number of failed requests, by server error message."""

@@ -12,7 +12,7 @@ from regatta.cli.client import target
 from regatta.cli.client.factory import client_of, load_messages, settings_of
 from regatta.cli.client.lazy import import_lazily
 from regatta.cli.client.target import Target
-from regatta.cli.exits import DENIED, FAILED, NO_ANSWER, NOT_FOUND, WRONG_USAGE, CommandError
+from regatta.cli.exits import DENIED, FAILED, NO_RESPONSE, NOT_FOUND, WRONG_USAGE, CommandError
 from regatta.cli.formats.encoding import escape, from_text
 from regatta.cli.output.text import print_notice, time_text
 
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 ClientType = TypeVar("ClientType")
 UNUSED = ("asyncio", "google.protobuf.internal.python_message", "grpc.aio", "inspect")
 EXIT_CODES = {
-    "UNAVAILABLE": NO_ANSWER,
-    "DEADLINE_EXCEEDED": NO_ANSWER,
+    "UNAVAILABLE": NO_RESPONSE,
+    "DEADLINE_EXCEEDED": NO_RESPONSE,
     "UNAUTHENTICATED": DENIED,
     "PERMISSION_DENIED": DENIED,
 }
@@ -141,7 +141,7 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
     from regatta_client.errors import NoConnection
 
     is_list = found is not None and bool(found.others)
-    if found is not None and is_list and EXIT_CODES.get(error.code) == NO_ANSWER:
+    if found is not None and is_list and EXIT_CODES.get(error.code) == NO_RESPONSE:
         faults = probes_of(found).faults()
         if not isinstance(error, NoConnection) or error.address not in faults:
             # This error comes first: it says whether a write may have taken effect.

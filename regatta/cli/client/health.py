@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 response_s_max = 5.0  # timeout per node
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """A node's report on itself and its peers; *problem* says why *status* is None."""
 
     status: "Status | None"
@@ -41,33 +41,33 @@ def check_all(client: "Client", found: Target) -> list[NodeHealth]:
     first = query_node(client)
     others = {node: one for node, one in first.members.items() if str(node) != sender_id(first)}
     with ThreadPoolExecutor(max(len(others), 1)) as pool:
-        answers = dict(
+        responses = dict(
             zip(
                 others, pool.map(lambda one: query_member(one, found), others.values()), strict=True
             )
         )
-    answers |= {node: first for node in first.members.keys() - others.keys()}
-    return [health_of(node, answers, first.members[node]) for node in sorted(answers)]
+    responses |= {node: first for node in first.members.keys() - others.keys()}
+    return [health_of(node, responses, first.members[node]) for node in sorted(responses)]
 
 
-def sender_id(answer: Answer) -> str:
+def sender_id(response: Response) -> str:
     """Return the ID of the node that sent a response."""
-    return answer.status.id if answer.status is not None else ""
+    return response.status.id if response.status is not None else ""
 
 
-def query_node(client: "Client") -> Answer:
+def query_node(client: "Client") -> Response:
     """Query a node's status and member list. Raises RegattaError."""
-    return Answer(client.status(), {one.id: one for one in client.membership.list()})
+    return Response(client.status(), {one.id: one for one in client.membership.list()})
 
 
-def query_member(member: "MemberStatus", found: Target) -> Answer:
+def query_member(member: "MemberStatus", found: Target) -> Response:
     """Query a member at its client URL, with the connection settings in *found*."""
     if not member.client_url:
-        return Answer(None, {}, "it has not advertised a client URL yet")
+        return Response(None, {}, "it has not advertised a client URL yet")
     return query_url(member.client_url, found)
 
 
-def query_url(url: str, found: Target) -> Answer:
+def query_url(url: str, found: Target) -> Response:
     """Query the node at a URL, with the connection settings in *found*."""
     from regatta_client import RegattaError
 
@@ -76,15 +76,17 @@ def query_url(url: str, found: Target) -> Answer:
         with client_of(found.at(url)._replace(timeout_s=timeout_s)) as client:
             return query_node(client)
     except (OSError, ValueError, RegattaError) as error:
-        return Answer(None, {}, str(error))
+        return Response(None, {}, str(error))
 
 
-def health_of(node: int, answers: dict[int, Answer], member: "MemberStatus") -> NodeHealth:
-    """Derive a node's health from all *answers*; *member* is the first queried node's view."""
-    own = answers[node]
-    answering = [one for one in sorted(answers) if answers[one].status is not None and one != node]
-    reached_by = [one for one in answering if is_reached(node, answers[one])]
-    missing_at = [one for one in answering if one not in reached_by]
+def health_of(node: int, responses: dict[int, Response], member: "MemberStatus") -> NodeHealth:
+    """Derive a node's health from all *responses*; *member* is the first queried node's view."""
+    own = responses[node]
+    responding = [
+        one for one in sorted(responses) if responses[one].status is not None and one != node
+    ]
+    reached_by = [one for one in responding if is_reached(node, responses[one])]
+    missing_at = [one for one in responding if one not in reached_by]
     problems = [f"no response: {own.problem}"] if own.status is None else []
     if own.status is not None:
         member = own.members.get(node, member)
@@ -99,24 +101,24 @@ def health_of(node: int, answers: dict[int, Answer], member: "MemberStatus") -> 
             f"unreachable from node{'s' if len(missing_at) > 1 else ''} {listed(missing_at)}"
         )
     return NodeHealth(
-        *(node, problems, member.version, entries_behind(node, answers)),
+        *(node, problems, member.version, entries_behind(node, responses)),
         *(member.disk_free_bytes, member.disk_bytes, reached_by),
     )
 
 
-def is_reached(node: int, answer: Answer) -> bool:
-    """Return whether the sender of *answer* can reach *node*."""
-    return node in answer.members and answer.members[node].is_there
+def is_reached(node: int, response: Response) -> bool:
+    """Return whether the sender of *response* can reach *node*."""
+    return node in response.members and response.members[node].is_there
 
 
-def entries_behind(node: int, answers: dict[int, Answer]) -> int | None:
+def entries_behind(node: int, responses: dict[int, Response]) -> int | None:
     """Return how many entries, over all tables, are known committed but not applied on *node*."""
-    own = answers[node].status
+    own = responses[node].status
     if own is None:
         return None
     latest: dict[str, int] = {}
-    for answer in answers.values():
-        for name, table in answer.status.tables.items() if answer.status is not None else ():
+    for response in responses.values():
+        for name, table in response.status.tables.items() if response.status is not None else ():
             latest[name] = max(latest.get(name, 0), table.committed_index)
     applied = {name: table.applied_index for name, table in own.tables.items()}
     return sum(max(index - applied.get(name, 0), 0) for name, index in latest.items())

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from regatta.cli.client._load_session import BusyClient, Tally, Template
 from regatta.cli.client.target import Target
 from regatta.cli.client.tls import tls_context
-from regatta.cli.exits import NO_ANSWER, CommandError
+from regatta.cli.exits import NO_RESPONSE, CommandError
 from regatta.config.endpoint import parse_endpoint
 from regatta.server.net.carrier import Carrier
 from regatta_client.address import parse_address
@@ -75,7 +75,7 @@ async def run(target: Target, load: Load) -> tuple[Tally, float]:
             connections.append(await connect(node, context, LoadConnection(client)))
         except OSError as error:
             problem = f"no connection to {node.address}: {error}"
-            raise CommandError(problem, exit_code=NO_ANSWER) from None
+            raise CommandError(problem, exit_code=NO_RESPONSE) from None
     begun_s = time.perf_counter()
     for connection in connections:
         connection.begin(load.streams)

@@ -20,7 +20,7 @@ from regatta.cli.client import health
 from regatta.cli.client.connection import errors_explained
 from regatta.cli.client.factory import client_of
 from regatta.cli.client.target import Target
-from regatta.cli.exits import NO_ANSWER, WRONG_USAGE, CommandError
+from regatta.cli.exits import NO_RESPONSE, WRONG_USAGE, CommandError
 from regatta.cli.output import results
 from regatta.cli.output.commands import command_line
 from regatta.cli.output.text import print_notice, print_text
@@ -71,7 +71,7 @@ def repair(client: "Client", found: Target, options: argparse.Namespace) -> None
         clients = connect(found, members, stack)
         if node not in clients:
             remedy = "Start it, or add its address to the list in --address."
-            raise CommandError(f"cannot reach node {node}", remedy, exit_code=NO_ANSWER)
+            raise CommandError(f"cannot reach node {node}", remedy, exit_code=NO_RESPONSE)
         for name in options.tables:
             with errors_explained(found, name):
                 repaired.append(repair_table(clients, members, os.fsencode(name), found, options))
@@ -250,7 +250,7 @@ def move_leadership(
             raise CommandError(
                 f"node {successor} has not become the Raft leader of {table_name(table)}",
                 "No replica was changed. See `regatta status --all`, and run the command again.",
-                exit_code=NO_ANSWER,
+                exit_code=NO_RESPONSE,
             )
         client.membership.transfer(successor, table.decode(errors="surrogateescape"))
         time.sleep(poll_s)

@@ -104,9 +104,9 @@ class JsonPairs:
         form = self._wanted.form
         fields = {} if self._is_map else self._look_ahead()
         kind = "map" if self._is_map else kind_of(fields, form)
-        if kind == "answer" and not self._wanted.columns:
+        if kind == "response" and not self._wanted.columns:
             while self._json.peek():
-                yield from self._answer()
+                yield from self._etcd_response()
         elif self._is_map:
             while self._json.peek():
                 yield from self._map()
@@ -234,7 +234,7 @@ class JsonPairs:
                 raise ValueError(f"line {self.line}: {NO_KEYS}")
             yield self._pair(found, store)
 
-    def _answer(self) -> Iterator[Pair]:
+    def _etcd_response(self) -> Iterator[Pair]:
         """Yield the pairs of an etcd or REST response, which may be a single line of many GB."""
         count, has_values = 0, False
         for name in self._json.names():
@@ -288,11 +288,11 @@ class JsonPairs:
 
 
 def kind_of(fields: Mapping[str, object], form: str) -> str:
-    """Classify an object by its fields: "answer" (an etcd response), "record" or "map"."""
+    """Classify an object by its fields: "response" (of etcd), "record" or "map"."""
     if fields.keys() <= OF_ETCD and (
         is_response_header(fields.get("header")) or (form and "kvs" in fields)
     ):
-        return "answer"
+        return "response"
     return "record" if form or PARTS & {name.lower() for name in fields} else "map"
 
 

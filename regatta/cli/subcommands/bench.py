@@ -104,12 +104,12 @@ def key_of(number: int) -> bytes:
 
 def print_result(tally: "Tally", took_s: float, options: argparse.Namespace) -> None:
     """Print the throughput, latencies and failures."""
-    rate = tally.answered / took_s
+    rate = tally.responded / took_s
     shown = {
-        f"p{share}": tally.latency_s(share / 100) * 1000 for share in PERCENTILES if tally.answered
+        f"p{share}": tally.latency_s(share / 100) * 1000 for share in PERCENTILES if tally.responded
     }
     if results.is_json(options):
-        facts = {"load": options.load, "calls": tally.answered, "calls_per_s": round(rate, 1)}
+        facts = {"load": options.load, "calls": tally.responded, "calls_per_s": round(rate, 1)}
         latencies = {f"{name}_ms": round(value, 3) for name, value in shown.items()}
         results.print_result(options, facts | latencies | {"failures": tally.failures})
         return

@@ -216,8 +216,8 @@ def addresses(survivor: NodeData, settings: RaftSettings) -> dict[int, Address]:
 def reachable_nodes(nodes: Mapping[int, Address]) -> list[int]:
     """Return the IDs of the *nodes* that accept a connection."""
     with ThreadPoolExecutor(max(len(nodes), 1)) as pool:
-        answers = pool.map(is_reachable, nodes.values())
-        return sorted(node for node, answer in zip(nodes, answers, strict=True) if answer)
+        responses = pool.map(is_reachable, nodes.values())
+        return sorted(node for node, response in zip(nodes, responses, strict=True) if response)
 
 
 def is_reachable(address: Address) -> bool:

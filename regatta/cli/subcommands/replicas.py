@@ -12,7 +12,7 @@ from regatta.base.errors import StartError
 from regatta.cli.arguments.node_settings import node_flags_in, raft_values
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.arguments.times import seconds
-from regatta.cli.exits import NO_ANSWER, SUCCESS, CommandError
+from regatta.cli.exits import NO_RESPONSE, SUCCESS, CommandError
 from regatta.cli.output import results
 from regatta.cli.output.text import counted, print_notice
 from regatta.cluster.replica_set.calls import ReplicaSetClient
@@ -123,7 +123,7 @@ async def perform(client: ReplicaSetClient, options: argparse.Namespace) -> tupl
             return "skipped", "no member of the cluster responds: nothing was changed"
     except TimeoutError:
         remedy = "Check that the nodes are running and reachable, and run the command again."
-        raise CommandError(f"timed out: {reasons[0]}", remedy, exit_code=NO_ANSWER) from None
+        raise CommandError(f"timed out: {reasons[0]}", remedy, exit_code=NO_RESPONSE) from None
 
 
 def note_reason(last: list[str], reason: str) -> None:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import Reason
-from regatta.cli.exits import NO_ANSWER, CommandError
+from regatta.cli.exits import NO_RESPONSE, CommandError
 from regatta.cli.syncing.directory import Directory
 from regatta.cli.syncing.exclusions import Exclusions
 from regatta_client import Difference, NotFound, Pair, Snapshot, Table, Unavailable, Unimplemented
@@ -160,7 +160,7 @@ def catch_up(table: Table, key: bytes) -> None:
         raise CommandError(
             "this follower cluster has not caught up with its leader, so nothing was compared",
             "See `regatta replication status`, or sync at the leader cluster.",
-            exit_code=NO_ANSWER,
+            exit_code=NO_RESPONSE,
         ) from None
 
 

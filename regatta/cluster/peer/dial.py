@@ -22,9 +22,9 @@ class OutboundConnection(asyncio.Protocol):
     def __init__(self, epoch: int, on_writable: Callable[[], None]) -> None:
         """*on_writable* is called when the socket accepts data again."""
         self._on_writable = on_writable
-        self._frames = Frames(epoch, limits.peer_answer_bytes_max)
+        self._frames = Frames(epoch, limits.peer_response_bytes_max)
         self._loop = asyncio.get_running_loop()
-        self.answer: asyncio.Future[bytes] = self._loop.create_future()
+        self.response: asyncio.Future[bytes] = self._loop.create_future()
         self.ended: asyncio.Future[None] = self._loop.create_future()
 
     def data_received(self, data: bytes) -> None:
@@ -32,19 +32,19 @@ class OutboundConnection(asyncio.Protocol):
         try:
             found = self._frames.feed(data)
         except BadFrameError as error:
-            if not self.answer.done():
-                self.answer.set_exception(error)
+            if not self.response.done():
+                self.response.set_exception(error)
             return
-        if found and not self.answer.done():
-            self.answer.set_result(found[0])
+        if found and not self.response.done():
+            self.response.set_result(found[0])
 
     async def ask(self, epoch: int, request: bytes) -> bytes:
         """Send a request and return the response. Only one request may be pending."""
-        self.answer = self._loop.create_future()
+        self.response = self._loop.create_future()
         if self.ended.done():
             raise ConnectionResetError("connection already closed by peer")
         self.writer.write(frame(epoch, request))
-        return await self.answer
+        return await self.response
 
     def resume_writing(self) -> None:
         """Resume sending."""
@@ -52,9 +52,9 @@ class OutboundConnection(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Fail the pending request and set `ended`."""
-        if not self.answer.done():
-            self.answer.set_exception(exc or ConnectionResetError("connection closed by peer"))
-            self.answer.exception()  # marks it as retrieved: there may be no waiter
+        if not self.response.done():
+            self.response.set_exception(exc or ConnectionResetError("connection closed by peer"))
+            self.response.exception()  # marks it as retrieved: there may be no waiter
         if not self.ended.done():
             self.ended.set_result(None)
 
@@ -86,10 +86,10 @@ async def call(
         try:
             set_silence_timeout(writer)
             writer.write(frame(0, own.handshake(node, epoch, asks=asks)))
-            answer = read_handshake(await caller.answer)
-            await accept(answer)
-            if answer.node_id != node:
-                raise RefusedError(f"the address belongs to node {answer.node_id}")
+            response = read_handshake(await caller.response)
+            await accept(response)
+            if response.node_id != node:
+                raise RefusedError(f"the address belongs to node {response.node_id}")
         except LostStateError:
             writer.abort()
             if own.run != run:  # this node announced a newer run on another connection
@@ -98,7 +98,7 @@ async def call(
         except BaseException:
             writer.abort()
             raise
-    return caller, answer
+    return caller, response
 
 
 def set_silence_timeout(writer: asyncio.Transport) -> None:

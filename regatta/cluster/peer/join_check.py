@@ -23,7 +23,7 @@ from regatta.cluster.peer.identity import (
 )
 from regatta.cluster.peer.known import KnownPeers
 from regatta.cluster.peer.transport import PeerTls
-from regatta.pb.peer_pb2 import Handshake, PieceAnswer
+from regatta.pb.peer_pb2 import Handshake, PieceResponse
 from regatta.raft import Message
 
 retry_s = (0.05, 1.0)  # initial and maximum delay between requests to one member
@@ -60,7 +60,7 @@ class PermissionCheck:
         self._tasks: dict[int, asyncio.Task[None]] = {}  # one per member
         # The last error from each member; None once it has accepted this node.
         self._problems: dict[int, Exception | None] = {}
-        self._answered = asyncio.Event()
+        self._responded = asyncio.Event()
         self.cluster_exists = False  # if so, this node must not bootstrap one
 
     async def run(self, report: Callable[[str], None]) -> None:
@@ -68,15 +68,15 @@ class PermissionCheck:
         self._ask_all()
         begin_s = clock.monotonic()
         try:
-            while (reason := self._objection()) or not self._has_enough_answers(
+            while (reason := self._objection()) or not self._has_enough_responses(
                 clock.monotonic() - begin_s
             ):
                 if reason:
                     report(reason)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(poll_s):
-                        await self._answered.wait()
-                self._answered.clear()
+                        await self._responded.wait()
+                self._responded.clear()
                 self._ask_all()
         finally:
             for task in self._tasks.values():
@@ -92,7 +92,7 @@ class PermissionCheck:
         for node in addresses.keys() - self._tasks.keys():
             self._tasks[node] = asyncio.create_task(self._ask(node))
 
-    def _has_enough_answers(self, waited_s: float) -> bool:
+    def _has_enough_responses(self, waited_s: float) -> bool:
         """Return whether the node can stop waiting for responses."""
         if self._state is Directories.KEPT and waited_s > patience_s:
             return True
@@ -101,10 +101,10 @@ class PermissionCheck:
             (self._begins_cluster and is_unconfirmed) or self._is_lone_copy
         ):
             return False
-        return self._have_all_answered
+        return self._have_all_responded
 
     @property
-    def _have_all_answered(self) -> bool:
+    def _have_all_responded(self) -> bool:
         return len(self._problems) == len(self._tasks)
 
     @property
@@ -125,7 +125,7 @@ class PermissionCheck:
         refusals = (str(one) for one in problems if isinstance(one, LostStateError))
         if refusal := next(refusals, ""):
             return refusal
-        if self._begins_cluster and self._known.newer_caller and self._have_all_answered:
+        if self._begins_cluster and self._known.newer_caller and self._have_all_responded:
             return (
                 f"{self._known.newer_caller} treats this node as a member of its cluster, but is "
                 "not in --raft.initial-members: add it there. To start a separate cluster, "
@@ -154,9 +154,9 @@ class PermissionCheck:
         """Poll one member until it accepts this node."""
         backoff = Backoff(*retry_s, jitter=DOWN_TO_HALF)
         while problem := await self._ask_once(node):
-            self._set_answer(node, problem)
+            self._set_response(node, problem)
             await asyncio.sleep(backoff.next_s())
-        self._set_answer(node, None)
+        self._set_response(node, None)
 
     async def _ask_once(self, node: int) -> Exception | None:
         """Try each address of a member. Return the last error, or None if it accepts this node."""
@@ -164,7 +164,7 @@ class PermissionCheck:
         for address in self._addresses().get(node, ()):
             try:
                 tls = self._tls[0] if self._tls else None
-                caller, answer = await call(self._own, node, address, self._check, tls)
+                caller, response = await call(self._own, node, address, self._check, tls)
             except (LostStateError, NotAMemberError, OwnRemovalError) as error:
                 self.cluster_exists |= isinstance(error, NotAMemberError)
                 return error
@@ -174,16 +174,16 @@ class PermissionCheck:
                 problem = error
             else:
                 caller.writer.abort()
-                self.cluster_exists |= answer.has_begun
+                self.cluster_exists |= response.has_begun
                 return None
         return problem
 
     async def _check(self, handshake: Handshake) -> None:
         self._known.check(self._own, handshake)
 
-    def _set_answer(self, node: int, problem: Exception | None) -> None:
+    def _set_response(self, node: int, problem: Exception | None) -> None:
         self._problems[node] = problem
-        self._answered.set()
+        self._responded.set()
 
 
 class InactiveReceiver:
@@ -207,7 +207,7 @@ class InactiveReceiver:
     def on_excluded(self, reason: str, *, is_removed: bool) -> None:
         """Do nothing: PermissionCheck reports it."""
 
-    async def answer(self, request: bytes) -> bytes:
+    async def respond(self, request: bytes) -> bytes:
         """Reject requests for snapshot chunks."""
         problem = "the node has not joined the cluster yet"
-        return bytes(PieceAnswer(problem=problem).SerializeToString())
+        return bytes(PieceResponse(problem=problem).SerializeToString())

@@ -59,7 +59,7 @@ class MessageReceiver(Protocol):
     def on_excluded(self, reason: str, *, is_removed: bool) -> None:
         """Stop the node: it was removed, or has lost votes and acknowledged entries."""
 
-    async def answer(self, request: bytes) -> bytes:
+    async def respond(self, request: bytes) -> bytes:
         """Return the response to another member's request."""
 
 
@@ -217,11 +217,11 @@ class Link:
         """
         if not self._addresses:
             raise ConnectionError("no address is known")
-        caller, answer = await call(
+        caller, response = await call(
             *(own or self._own, self.node, self._addresses[0], self._accept, self._tls, self.pump),
             asks=asks,
         )
-        return caller, answer.epoch
+        return caller, response.epoch
 
     def _disconnect(self) -> None:
         if self._writer is not None:

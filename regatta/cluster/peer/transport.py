@@ -61,7 +61,7 @@ class Transport:
         self.own, self._node = own, own.node_id
         self.received_count = 0  # messages
         self.dropped_count = 0  # invalid messages
-        self.answer_replica_set: ReplicaSetHandler = refuse_replica_set
+        self.respond_to_replica_set: ReplicaSetHandler = refuse_replica_set
         self._replicas = replicas
         self._tls = tls
         self._known = known
@@ -169,11 +169,11 @@ class Transport:
         """
         if node not in self._requests:
             raise ConnectionError(f"node {node} is not a peer")
-        return await self._requests[node].ask(request, limits.copy_answer_s_max)
+        return await self._requests[node].ask(request, limits.copy_response_s_max)
 
-    async def answer(self, request: bytes) -> bytes:
+    async def respond(self, request: bytes) -> bytes:
         """Return the response to another member's request."""
-        return await self._replicas.answer(request)
+        return await self._replicas.respond(request)
 
     def check(self, handshake: Handshake) -> None:
         """Raise RefusedError if a peer must be rejected."""
@@ -323,7 +323,7 @@ class InboundConnection(asyncio.Protocol):
         self.boot_id = b""  # the peer's run id
         self.asks = False  # whether the connection is for requests, not messages
         self._peer_epoch = 0
-        self._answering: asyncio.Task[None] | None = None
+        self._responding: asyncio.Task[None] | None = None
         self._deadline: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -341,20 +341,20 @@ class InboundConnection(asyncio.Protocol):
                 self._transport.receive(self._node, frames)
                 return
             for content in frames:
-                if self._answering is not None and not self._answering.done():
+                if self._responding is not None and not self._responding.done():
                     raise BadFrameError("the peer sent a frame before the previous response")
                 if self._node:
-                    self._answering = asyncio.create_task(self._answer_request(content))
+                    self._responding = asyncio.create_task(self._respond_to_request(content))
                 else:
-                    self._answering = asyncio.create_task(self._answer(read_handshake(content)))
+                    self._responding = asyncio.create_task(self._respond(read_handshake(content)))
         except (BadFrameError, RefusedError) as error:
             self._refuse(str(error))
 
-    async def _answer(self, handshake: Handshake) -> None:
+    async def _respond(self, handshake: Handshake) -> None:
         """Respond to a handshake with this node's handshake or a rejection."""
         transport = self._transport
         if handshake.HasField("request"):
-            await self._answer_replica_set(handshake)
+            await self._respond_to_replica_set(handshake)
             return
         try:
             if handshake.asks_permission:
@@ -379,25 +379,25 @@ class InboundConnection(asyncio.Protocol):
         transport.add_inbound(self, self._node)
         transport.set_announced_address(self._node, handshake.address)
 
-    async def _answer_replica_set(self, handshake: Handshake) -> None:
+    async def _respond_to_replica_set(self, handshake: Handshake) -> None:
         if self._deadline is not None:
             self._deadline.cancel()  # the handler has its own timeout
         try:
-            response = await self._transport.answer_replica_set(handshake)
+            response = await self._transport.respond_to_replica_set(handshake)
             if self._writer is not None:
                 self._writer.write(frame(0, response.SerializeToString()))
         finally:
             self.end()
 
-    async def _answer_request(self, request: bytes) -> None:
+    async def _respond_to_request(self, request: bytes) -> None:
         try:
-            answer = await self._transport.answer(request)
+            response = await self._transport.respond(request)
         except Exception:
             logger.exception("cannot handle a request from node %d", self._node)
             self.end()
             return
         if self._writer is not None:
-            self._writer.write(frame(self._peer_epoch, answer))
+            self._writer.write(frame(self._peer_epoch, response))
 
     def _refuse(self, reason: str) -> None:
         if self._writer is not None:
@@ -415,7 +415,7 @@ class InboundConnection(asyncio.Protocol):
         self._writer = None
         if self._deadline is not None:
             self._deadline.cancel()
-        if self.asks and self._answering is not None:
-            self._answering.cancel()  # the peer has disconnected
+        if self.asks and self._responding is not None:
+            self._responding.cancel()  # the peer has disconnected
         self._transport.dropped_count += self._frames.dropped_count
         self._transport.remove_inbound(self, self._node)

@@ -34,8 +34,9 @@ from regatta.cluster.replica.replica import Replica, Result
 from regatta.raft import Entry, Message, MessageType, ProposalDropped
 
 again = b"again"  # marks a message that may be a duplicate
-unanswered_ns = 15 * 10**9  # a write that is in no local entry fails after once or twice this time
-UNANSWERED = "the table's leader has not responded to this node: the write may still take effect"
+# A write that is in no local entry fails after once or twice this time.
+unacknowledged_ns = 15 * 10**9
+NOT_RESPONDED = "the table's leader has not responded to this node: the write may still take effect"
 
 # Reserves space for writes, given their bytes, work and count. Raises if they are rejected.
 Reserve = Callable[[Replica, int, int, int], None]
@@ -68,7 +69,7 @@ class WriteForwarder:
         self._send = send
         self._reserve = reserve
         self._next = 1
-        # `_next` at the last two checks for unanswered writes, and when the next check is due.
+        # `_next` at the last two checks for unacknowledged writes, and when the next one is due.
         self._old = self._recent = self._check_ns = 0
 
     def forward(self, replica: Replica) -> None:
@@ -96,17 +97,17 @@ class WriteForwarder:
             if part:
                 self._send(replica.id, message_to(replica, node, part, again))
 
-    def fail_unanswered(self, replica: Replica, time_ns: int) -> list[PendingWrite]:
+    def fail_unacknowledged(self, replica: Replica, time_ns: int) -> list[PendingWrite]:
         """Fail and return the writes that were forwarded long ago, and have not come back."""
         if time_ns >= self._check_ns:
             self._old, self._recent = self._recent, self._next
-            self._check_ns = time_ns + unanswered_ns
+            self._check_ns = time_ns + unacknowledged_ns
         if not replica.core.leader or replica.applied < replica.core.last_index:
             return []  # they may be waiting for an election, or for the disk
         numbers = list(takewhile(lambda number: number < self._old, replica.forwarded))
         writes = [replica.forwarded.pop(number) for number in numbers]
         for write in writes:
-            write.fail(Unavailable(UNANSWERED, reason=Reason.NO_LEADER, outcome=Outcome.UNKNOWN))
+            write.fail(Unavailable(NOT_RESPONDED, reason=Reason.NO_LEADER, outcome=Outcome.UNKNOWN))
         return writes
 
     def take(self, replica: Replica, message: Message) -> list[PendingWrite]:

@@ -7,7 +7,7 @@ from regatta.cluster.replica.replica import Replica
 from regatta.raft import Core, Progress, ProgressState
 
 # A quorum check resets which members count as active. They respond again within this many ticks.
-answer_ticks = 2
+response_ticks = 2
 
 
 class LeadershipTransfer:
@@ -50,7 +50,7 @@ class LeadershipTransfer:
             if peer.node != self._node
             and peer.node not in avoid
             and not peer.is_learner
-            and self._can_answer(replica.core, peer)
+            and self._can_respond(replica.core, peer)
         ]
         ready = [
             peer
@@ -76,9 +76,9 @@ class LeadershipTransfer:
         ]
         return fullest(replica, others) if others else 0
 
-    def _can_answer(self, core: Core, peer: Progress) -> bool:
+    def _can_respond(self, core: Core, peer: Progress) -> bool:
         """Return whether a member has responded recently and does not need a snapshot."""
-        is_active = peer.recently_active or core.election_elapsed <= answer_ticks
+        is_active = peer.recently_active or core.election_elapsed <= response_ticks
         needs_copy = peer.state == ProgressState.SNAPSHOT
         return is_active and not needs_copy and self._conditions.is_reachable(peer.node)
 
@@ -89,7 +89,7 @@ class LeadershipTransfer:
         return (
             not peer.is_learner
             and (peer.match >= last or is_sent)
-            and self._can_answer(replica.core, peer)
+            and self._can_respond(replica.core, peer)
             and not self._conditions.is_behind(peer.node, replica.id)
         )
 

@@ -279,7 +279,7 @@ class ReadyHandler:
         )
         if replica.forwarded and self._forwarder is not None:
             self._release_backlog(replica, take_late_forwarded(replica.forwarded, time_ns))
-            self._release_backlog(replica, self._forwarder.fail_unanswered(replica, time_ns))
+            self._release_backlog(replica, self._forwarder.fail_unacknowledged(replica, time_ns))
             left += len(replica.forwarded)
         if replica.in_doubt:
             self._release_backlog(replica, take_late(replica.in_doubt, time_ns))
@@ -651,7 +651,7 @@ class ReadyHandler:
         elif entries is not None:
             if len(results) < work.count:
                 entries = entries[first : work.taken]
-            self._answer(replica, entries, results)
+            self._acknowledge(replica, entries, results)
             self._on_applied(replica)
             self._check_latest(replica, entries[-1])
             self.compactor.note(replica, encoded_size(entries) + entry_bytes * len(entries))
@@ -699,7 +699,7 @@ class ReadyHandler:
         for listener in replica.listeners:
             listener(entries, results)
 
-    def _answer(self, replica: Replica, entries: list[Entry], results: list[Result]) -> None:
+    def _acknowledge(self, replica: Replica, entries: list[Entry], results: list[Result]) -> None:
         """Deliver the results of *entries* to their callers."""
         if replica.listeners:
             self._notify_listeners(replica, entries, results)

@@ -70,7 +70,7 @@ class ReplicaSetClient:
                 if request.kind != ReplicaSetRequest.STATUS:
                     timeout.reschedule(loop.time() + connect_timeout_s + limits.member_change_s_max)
                 writer.write(frame(0, handshake.SerializeToString()))
-                return await connection.answer
+                return await connection.response
             finally:
                 writer.abort()
 

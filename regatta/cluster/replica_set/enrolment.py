@@ -100,7 +100,7 @@ async def responding(
                 while not found and (data := await reader.read(limits.peer_handshake_bytes_max)):
                     found = frames.feed(data)
             if found and (handshake := read_handshake(found[0])).HasField("request"):
-                writer.write(frame(0, (await responder.answer(handshake)).SerializeToString()))
+                writer.write(frame(0, (await responder.respond(handshake)).SerializeToString()))
         writer.close()
 
     timeout_s = limits.peer_handshake_s_max if tls else None

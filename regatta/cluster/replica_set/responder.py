@@ -31,7 +31,7 @@ class ReplicaSetResponder:
         self._changing = asyncio.Lock()
         self._limit, self._limit_until_s = 0, -math.inf
 
-    async def answer(self, handshake: Handshake) -> ReplicaSetResponse:
+    async def respond(self, handshake: Handshake) -> ReplicaSetResponse:
         """Carry out the request in *handshake*, and return the state afterwards."""
         own, request = self._replicas, handshake.request
         if (handshake.cluster_id, request.cluster_name) != (own.cluster_id, own.cluster_name):

@@ -46,7 +46,7 @@ class EtcdSource:
         self._channel = open_channel(settings, settings.addresses[0], ())
         self._login = login
         self._metadata: tuple[tuple[str, str], ...] = ()
-        self._has_answered = False
+        self._has_responded = False
 
     def close(self) -> None:
         """Close the connection."""
@@ -154,12 +154,12 @@ class EtcdSource:
                 response = method(request, timeout=self._timeout_s, metadata=self._metadata)
             except grpc.RpcError as error:
                 # A failure of the first call most likely means a wrong address or certificate.
-                may_pass = self._has_answered and error.code() == grpc.StatusCode.UNAVAILABLE
+                may_pass = self._has_responded and error.code() == grpc.StatusCode.UNAVAILABLE
                 if not may_pass or clock.monotonic() > until_s:
                     raise
                 client_clock.sleep(retry_s)
             else:
-                self._has_answered = True
+                self._has_responded = True
                 return response
 
     def _explain(self, error: Any) -> MigrationError:

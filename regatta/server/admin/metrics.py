@@ -145,8 +145,8 @@ def call_metrics(
 def grpc_type(method: Method) -> str:
     """Return the grpc_type label of a method."""
     if method.streams_requests:
-        return "bidi_stream" if method.streams_answers else "client_stream"
-    return "server_stream" if method.streams_answers else "unary"
+        return "bidi_stream" if method.streams_responses else "client_stream"
+    return "server_stream" if method.streams_responses else "unary"
 
 
 def buckets(bounds_s: tuple[float, ...], cumulated: list[int]) -> list[tuple[str, float]]:

@@ -33,10 +33,11 @@ Regatta admin port. Clients connect to the API port (--api.address).
 logger = logging.getLogger("regatta.admin")
 
 # A request handler for a subset of the paths.
-Answer = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
+Response = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 connections_max = 256  # at the limit, a new connection evicts the oldest that has sent no request
-answer_s_max = 60.0  # for the client to read the response, counted from the end of the read timeout
+# For the client to read the response, counted from the end of the read timeout.
+response_s_max = 60.0
 goodbye_s = 1.0  # grace period for unfinished responses at shutdown
 
 
@@ -51,7 +52,7 @@ class AdminPort:
         notice: Callable[[], str] = str,
         hosts: Hosts | None = None,
         health_problem: Callable[[], str] = str,
-        console: Answer | None = None,
+        console: Response | None = None,
     ) -> None:
         """*problem* returns why the node is not ready, or "".
 
@@ -67,13 +68,13 @@ class AdminPort:
         self._console = console
         self._read_timeout_s = read_timeout_s
         self._loop = asyncio.get_running_loop()
-        self._http = web.Server(self._answer)
+        self._http = web.Server(self._serve)
         self._faults = ClientFaults(logger)
         self._servers: list[asyncio.Server | Acceptor] = []
         self._hosts = hosts
         self._guard: Guard | None = None
         self._loopback_guard: Guard | None = None  # for requests that arrive on loopback
-        self._answering: set[object] = set()  # connections whose request was read
+        self._responding: set[object] = set()  # connections whose request was read
         self._scraping = asyncio.Lock()
         # Scrapes that have not started, keyed by Accept header and whether to compress.
         self._scrapes: dict[tuple[str, bool], asyncio.Task[tuple[bytes, str]]] = {}
@@ -117,21 +118,21 @@ class AdminPort:
         self._loop.call_later(self._read_timeout_s, self._end_reading, connection)
         if len(others) >= connections_max:
             # Idle and slow clients must not keep new ones from connecting.
-            victim = next((other for other in others if other not in self._answering), connection)
+            victim = next((other for other in others if other not in self._responding), connection)
             self._loop.call_later(0, self._end_reading, victim)
         return connection
 
     def _end_reading(self, connection: RequestHandler) -> None:
         """Close a connection if it has sent no request; otherwise start its response timeout."""
-        if connection not in self._answering:
+        if connection not in self._responding:
             abort(connection)
             return
-        self._answering.discard(connection)
+        self._responding.discard(connection)
         if connection.transport is not None:
-            self._loop.call_later(answer_s_max, abort, connection)
+            self._loop.call_later(response_s_max, abort, connection)
 
-    async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
-        self._answering.add(request.protocol)
+    async def _serve(self, request: web.BaseRequest) -> web.StreamResponse:
+        self._responding.add(request.protocol)
         guard = self._loopback_guard if arrived_on_loopback(request) else self._guard
         problem = check(guard, request) if guard and not is_page(request.path) else ""
         response = refusal(problem) if problem else await self._respond(request)

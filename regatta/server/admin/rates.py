@@ -124,7 +124,7 @@ def count_failed(method: Method, handled: Sequence[int]) -> int:
     A client ends a stream, or a wait without a timeout, by cancelling it or by closing its
     connection. It cancels other calls because they take too long, so those have failed.
     """
-    is_ended_by_client = method.streams_answers or method.policy.timeout_s is None
+    is_ended_by_client = method.streams_responses or method.policy.timeout_s is None
     closed_count = method.counts.abandoned + (handled[Code.CANCELLED] if is_ended_by_client else 0)
     return max(sum(handled) - handled[Code.OK] - closed_count, 0)  # the counts may be changing
 

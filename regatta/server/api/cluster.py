@@ -72,19 +72,19 @@ class ClusterService:
         try:
             figures = await asyncio.to_thread(self._engine.status.tables)
             visible = visible_tables(figures, context)
-            answer = await asyncio.to_thread(status_response, visible)
+            response = await asyncio.to_thread(status_response, visible)
         except ResourceExhausted as error:
             raise Unavailable(str(error), reason=error.reason) from None
         except DataLoss as error:
             raise FailedPrecondition(str(error), reason=error.reason) from None
-        answer.id, answer.version = str(self._engine.node), __version__
-        answer.errors.extend(self._problems())
-        answer.topic_problems.extend(
+        response.id, response.version = str(self._engine.node), __version__
+        response.errors.extend(self._problems())
+        response.topic_problems.extend(
             one for one in self._topic_problems() if context.may_see(one.table.encode())
         )
         if request.config and context.is_administrator:
-            answer.config.update(self._settings)
-        return answer
+            response.config.update(self._settings)
+        return response
 
 
 def member_response(member: members_pb2.Member) -> Member:
@@ -110,10 +110,10 @@ def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFi
 
 def status_response(tables: list[TableFigures]) -> StatusResponse:
     """Build the response for *tables*. Runs in a thread, since it is slow with many tables."""
-    answer = StatusResponse()
+    response = StatusResponse()
     for one in tables:
         name = one.name.decode(errors="backslashreplace")
-        answer.tables[name].CopyFrom(
+        response.tables[name].CopyFrom(
             TableStatus(
                 logSize=one.log_bytes,
                 dbSize=one.data_bytes,
@@ -124,5 +124,5 @@ def status_response(tables: list[TableFigures]) -> StatusResponse:
             )
         )
         if one.failure:
-            answer.errors.append(f"table {name}: {one.failure}")
-    return answer
+            response.errors.append(f"table {name}: {one.failure}")
+    return response

@@ -52,8 +52,8 @@ from regatta.tables.engine import (
     SingleWrite,
     Timeline,
     TxnBytes,
-    delete_answer,
-    txn_answer,
+    delete_response,
+    txn_response,
 )
 
 SingleRequest = PutRequest | DeleteRangeRequest | TouchRequest | IncrementRequest
@@ -158,7 +158,7 @@ class KV:
             return delete_nothing(self._header(0))
         head = DeleteRangeResponse(header=self._header(group.id, applied.revision))
         if request.prev_kv:
-            return delete_answer(head.SerializeToString(), applied.result)
+            return delete_response(head.SerializeToString(), applied.result)
         result = CommandResult.FromString(applied.result)
         head.deleted = deleted_by(result)
         while result.more:
@@ -248,7 +248,7 @@ class KV:
         if request.adds_data:
             self._check_new_name(request.table, context)
         if not response_sizes.accepts_large(context) and self._engine.peers.all_have(ANSWER_BOUNDS):
-            request.bound_answer(limits.page_bytes_max)
+            request.limit_response(limits.page_bytes_max)
         try:
             group, applied = await self._write(request, request, context)
         except NotFound:
@@ -258,7 +258,7 @@ class KV:
         head = TxnResponse(
             header=self._header(group.id, applied.revision), succeeded=not applied.failure_branch
         )
-        return txn_answer(head.SerializeToString(), applied.result)
+        return txn_response(head.SerializeToString(), applied.result)
 
     async def _read_only_txn(self, request: TxnBytes, context: Context) -> bytes:
         moment = Moment(request.revision, request.time_ms).checked()
@@ -281,7 +281,7 @@ class KV:
             raise native_error(code, payload)
         head = TxnResponse(header=self._header(group), succeeded=not failure_branch)
         end = TxnResponse(revision=revision).SerializeToString()
-        return txn_answer(head.SerializeToString(), payload) + end
+        return txn_response(head.SerializeToString(), payload) + end
 
     def _is_created_by_put(self, table: bytes, context: Context) -> bool:
         """Return whether a put by the same caller would create the missing table."""

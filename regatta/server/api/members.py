@@ -125,7 +125,7 @@ class Members:
         members = reconciler.members if reconciler is not None else [self._own]
         leaders = engine.status.leader_counts()
         ids = {member.id for member in members}
-        answer = MembersResponse()
+        response = MembersResponse()
         for member in members:
             groups = reconciler.unfinished(member.id) if reconciler is not None else []
             is_there = reconciler is None or reconciler.is_reachable(member.id)
@@ -152,8 +152,8 @@ class Members:
                 status.disk_free_bytes, status.disk_bytes = room_of(engine)
             if reconciler is not None and groups:
                 status.waits_for = reconciler.waits_for(groups) if is_there else f"node {member.id}"
-            answer.members.append(status)
-        return answer
+            response.members.append(status)
+        return response
 
 
 def problem_of(engine: Engine) -> str:

@@ -93,14 +93,14 @@ class MemoryBudget:
         shared: ByteSemaphore | None = None,
     ) -> None:
         self._own = ByteSemaphore(bytes_max)
-        self._shared = shared or ByteSemaphore(limits.txn_answer_bytes_max)
+        self._shared = shared or ByteSemaphore(limits.txn_response_bytes_max)
         self._bytes_waiting = 0
 
     @asynccontextmanager
     async def reserve(
-        self, answer_bytes_max: int, request_bytes: int, output: Output
+        self, response_bytes_max: int, request_bytes: int, output: Output
     ) -> AsyncIterator[None]:
-        """Reserve *answer_bytes_max* for one response while the body of the `with` builds it.
+        """Reserve *response_bytes_max* for one response while the body of the `with` builds it.
 
         The body starts when *output* is writable. Meanwhile the caller keeps a request of
         *request_bytes* in memory. Raises ResourceExhausted if too many bytes are already waiting,
@@ -118,13 +118,13 @@ class MemoryBudget:
             )
         self._wait(request_bytes)
         try:
-            taken = await self._acquire(answer_bytes_max)
+            taken = await self._acquire(response_bytes_max)
             # Release the memory while the client is not reading: a call with unread responses must
             # not block the client's other calls.
             while not output.writable:
                 self._release(*taken)
                 await output.until_writable()
-                taken = await self._acquire(answer_bytes_max)
+                taken = await self._acquire(response_bytes_max)
         finally:
             self._wait(-request_bytes)
         try:

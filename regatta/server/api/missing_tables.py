@@ -23,10 +23,10 @@ def txn_on_nothing(encoded: bytes, header: ResponseHeader) -> bytes:
         raise InvalidArgument("an unknown field of the transaction is malformed") from None
     succeeded = all(holds(one) for one in txn.compare)
     kinds = [one.WhichOneof("request") for one in (txn.success if succeeded else txn.failure)]
-    answers = {"request_range": NOTHING_READ, "request_delete_range": NOTHING_DELETED}
-    responses = [answers[kind] for kind in kinds if kind is not None]
-    answer = TxnResponse(header=header, succeeded=succeeded, responses=responses)
-    return answer.SerializeToString()
+    empty_responses = {"request_range": NOTHING_READ, "request_delete_range": NOTHING_DELETED}
+    responses = [empty_responses[kind] for kind in kinds if kind is not None]
+    response = TxnResponse(header=header, succeeded=succeeded, responses=responses)
+    return response.SerializeToString()
 
 
 def holds(comparison: Compare) -> bool:

@@ -171,13 +171,13 @@ class Reflection:
             response = self._response_class(valid_host=request.host)
             response.original_request.CopyFrom(request)
             try:
-                self._answer(request, response)
+                self._serve(request, response)
             except NotFound as error:
                 response.error_response.error_code = Code.NOT_FOUND
                 response.error_response.error_message = str(error)
             yield response
 
-    def _answer(self, request: Any, response: Any) -> None:
+    def _serve(self, request: Any, response: Any) -> None:
         catalogue, kind = self._catalogue, request.WhichOneof("message_request")
         if kind is None:
             raise InvalidArgument("message_request must be set")
@@ -199,10 +199,10 @@ class Reflection:
                 raise NotFound(f"not found: {str(target).strip()}")
             response.file_descriptor_response.file_descriptor_proto.extend(files)
 
-    def _list_extensions(self, type_name: str, answer: Any) -> None:
+    def _list_extensions(self, type_name: str, response: Any) -> None:
         if type_name not in self._catalogue.message_names:
             raise NotFound(f"not found: {type_name}")
-        answer.base_type_name = type_name
-        answer.extension_number.extend(
+        response.base_type_name = type_name
+        response.extension_number.extend(
             sorted(number for name, number in self._catalogue.by_extension if name == type_name)
         )

@@ -1,4 +1,4 @@
-"""The largest possible size of a response, computed from its request; see Policy.answer_bytes_max.
+"""Computes the largest possible size of a response from its request: Policy.response_bytes_max.
 
 0 means that the response has only a header and some numbers. Otherwise the header is not counted.
 """
@@ -35,12 +35,12 @@ def accepts_large(context: Context) -> bool:
             f"{max_response_header} must be a number of bytes, such as 4194304 or 32MiB, "
             f"got {text!r:.40}"
         ) from None
-    return size > limits.txn_answer_bytes_max
+    return size > limits.txn_response_bytes_max
 
 
 def forwarded_limit(context: Context) -> tuple[str, str]:
     """Return the metadata that forwards the caller's response size limit to the leader cluster."""
-    size = 2 * limits.txn_answer_bytes_max if accepts_large(context) else limits.page_bytes_max
+    size = 2 * limits.txn_response_bytes_max if accepts_large(context) else limits.page_bytes_max
     return max_response_header, str(size)
 
 
@@ -80,5 +80,5 @@ def of_txn(request: TxnBytes) -> int:
     waits for a read snapshot.
     """
     if request.reads_only and request.size > limits.slice_bytes_max:
-        return max(request.answer_bytes_max, request.size)
-    return request.answer_bytes_max
+        return max(request.response_bytes_max, request.size)
+    return request.response_bytes_max

@@ -133,7 +133,7 @@ class Rest:
         *on_poll* when a long poll begins to wait.
         """
         if reserve is None:
-            memory = MemoryBudget(limits.txn_answer_bytes_max, self.response_memory)
+            memory = MemoryBudget(limits.txn_response_bytes_max, self.response_memory)
             reserve = partial(memory.reserve, output=AlwaysWritable())
         if method not in ("POST", "PUT"):
             body = b""  # or it would stay in memory throughout a long poll

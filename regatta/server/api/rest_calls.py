@@ -118,7 +118,7 @@ def reserved(
     method: Method, message: Any, request: RestRequest
 ) -> AbstractAsyncContextManager[None]:
     """Reserve memory for the response to *message*, unless that is small."""
-    size = json_size_factor * method.policy.answer_bytes_max(message)
+    size = json_size_factor * method.policy.response_bytes_max(message)
     if size == 0 and len(request.body) > limits.slice_bytes_max:
         size = len(request.body)  # the request stays in memory during the call
     return request.reserve(size, len(request.body)) if size else nullcontext()

@@ -133,7 +133,7 @@ class Exchange:
         self.task.add_done_callback(self._done)
         self.call.listener = self._on_change
 
-    async def answer(self) -> None:
+    async def serve(self) -> None:
         """Read the request, run the handler and send the response."""
         raise NotImplementedError
 
@@ -147,10 +147,10 @@ class Exchange:
         return text_of(self.call.path)
 
     def reserve(
-        self, answer_bytes_max: int, request_bytes: int
+        self, response_bytes_max: int, request_bytes: int
     ) -> AbstractAsyncContextManager[None]:
         """Reserve memory for a large response; see MemoryBudget.reserve."""
-        return self.connection.memory.reserve(answer_bytes_max, request_bytes, self)
+        return self.connection.memory.reserve(response_bytes_max, request_bytes, self)
 
     @property
     def writable(self) -> bool:
@@ -159,7 +159,7 @@ class Exchange:
 
     async def until_writable(self) -> None:
         """Wait until *writable* is true. Raises ResourceExhausted if that takes too long."""
-        wait_s = None if self.call.writable else limits.answer_idle_s_max
+        wait_s = None if self.call.writable else limits.response_idle_s_max
         async with self.connection.router.wheel.limit(wait_s, _unread):
             while not self.call.writable:
                 await self._change()
@@ -200,7 +200,7 @@ class Exchange:
     async def _run(self) -> None:
         effects.track(self._effects)
         try:
-            await self.answer()
+            await self.serve()
         except Exception as error:
             self.refuse(explain(error, self.name))
 
@@ -246,23 +246,23 @@ class GrpcExchange(Exchange):
             call.allow_silence()
         self.timeout_s = method.policy.timeout_s if client_timeout_s is None else client_timeout_s
         # The default timeout of a stream applies only to its first response.
-        self.timeout_is_for_opening = client_timeout_s is None and method.streams_answers
+        self.timeout_is_for_opening = client_timeout_s is None and method.streams_responses
         deadline_s = None
         if self.timeout_s is not None and not self.timeout_is_for_opening:
             deadline_s = asyncio.get_running_loop().time() + self.timeout_s
         self.context = Context(call.headers, connection.peer, deadline_s, connection)
-        if method.streams_answers and self.timeout_s is None:
+        if method.streams_responses and self.timeout_s is None:
             self.context.call = call
 
-    async def answer(self) -> None:
+    async def serve(self) -> None:
         """Read the requests, run the handler and send its responses."""
         if self.method.policy.is_open_ended:
             self.set_open_ended()
-        if self.method.streams_answers:
+        if self.method.streams_responses:
             await self._stream()
         else:
             async with self.connection.router.wheel.limit(self.timeout_s, self.context.expired):
-                await self._answer_once()
+                await self._serve_once()
         if not self.context.is_handed_over:
             self._end(Code.OK)
 
@@ -292,7 +292,7 @@ class GrpcExchange(Exchange):
         in_doubt = f"{stopping}: the write may still take effect"
         return server_stopping(in_doubt if self.context.proposed else stopping)
 
-    async def _answer_once(self) -> None:
+    async def _serve_once(self) -> None:
         request, reserved_bytes, request_bytes = await self._request()
         if reserved_bytes == 0:
             await self._send(await self.method.handler(request, self.context))
@@ -304,16 +304,16 @@ class GrpcExchange(Exchange):
         policy, wheel = self.method.policy, self.connection.router.wheel
         async with wheel.limit(self.timeout_s, self.context.expired) as opening:
             request, reserved_bytes, request_bytes = await self._request()
-            async with aclosing(self.method.handler(request, self.context)) as answers:
+            async with aclosing(self.method.handler(request, self.context)) as responses:
                 while True:
                     async with (
                         wheel.limit(policy.idle_s_max, _snapshot_expired),
                         self.reserve(reserved_bytes, request_bytes),
                     ):
-                        answer = await anext(answers, None)
-                        if answer is None:
+                        response = await anext(responses, None)
+                        if response is None:
                             return
-                        await self._send(answer)
+                        await self._send(response)
                     if self.timeout_is_for_opening:
                         opening.cancel()
 
@@ -330,7 +330,7 @@ class GrpcExchange(Exchange):
             async with self.connection.decoding, self.connection.router.decoding:
                 message = await self._only_message()
                 request = await asyncio.to_thread(self.method.decode, message)
-        return request, self.method.policy.answer_bytes_max(request), len(message)
+        return request, self.method.policy.response_bytes_max(request), len(message)
 
     async def _only_message(self) -> bytes:
         first = await self._next_message()
@@ -362,8 +362,8 @@ class GrpcExchange(Exchange):
             bytes_max = self.method.policy.request_bytes_max
             return await asyncio.to_thread(decompress, self.call.encoding, packed, bytes_max)
 
-    async def _send(self, answer: Message | bytes) -> None:
-        message = answer if isinstance(answer, bytes) else answer.SerializeToString()
+    async def _send(self, response: Message | bytes) -> None:
+        message = response if isinstance(response, bytes) else response.SerializeToString()
         await send(self.call, message)
         self.method.counts.sent += 1
 
@@ -379,7 +379,7 @@ class RestExchange(Exchange):
         """The route, without the key that the path may contain."""
         return route_name(text_of(self.call.method), text_of(self.call.path).partition("?")[0])
 
-    async def answer(self) -> None:
+    async def serve(self) -> None:
         """Read the body, pass the request to Rest, and send the response."""
         router = self.connection.router
         if not self.call.ended:
@@ -398,7 +398,7 @@ class RestExchange(Exchange):
         )
         if not isinstance(body, bytes):
             await self._respond_with_stream(status, headers, body)
-        elif len(body) <= limits.answer_piece_bytes:
+        elif len(body) <= limits.response_piece_bytes:
             self._respond(status, headers, body)
         else:
             await self._respond_in_pieces(status, with_length(status, headers, body), body)
@@ -437,8 +437,10 @@ class RestExchange(Exchange):
         self.connection.half_close.discard(self._abandon)
         self.call.send_head(status, encoded(headers))
         try:
-            for start in range(0, len(body), limits.answer_piece_bytes):
-                self.call.send_data(body[start : start + limits.answer_piece_bytes], encoded=False)
+            for start in range(0, len(body), limits.response_piece_bytes):
+                self.call.send_data(
+                    body[start : start + limits.response_piece_bytes], encoded=False
+                )
                 await asyncio.sleep(0)
             is_complete = True
         finally:

@@ -42,7 +42,7 @@ class Policy:
     timeout_s: float | None
     # The largest size of a response, given its request. If it is 0 the response is built
     # immediately; otherwise the call first waits for that much memory.
-    answer_bytes_max: Callable[[Any], int] = small
+    response_bytes_max: Callable[[Any], int] = small
     # For one request message.
     request_bytes_max: int = limits.request_bytes_max
     # A custom request decoder to use instead of protobuf. Raises ValueError for invalid input.
@@ -74,7 +74,7 @@ class Method:
     request_class: type[Message]
     response_class: type[Message]
     streams_requests: bool
-    streams_answers: bool
+    streams_responses: bool
     handler: Callable[..., Any]
     policy: Policy
     counts: CallCounts  # gRPC only; REST is counted separately
@@ -128,7 +128,7 @@ def method_of(service: object, description: MethodDescriptor, policy: Policy | N
         request_class=GetMessageClass(description.input_type),
         response_class=GetMessageClass(description.output_type),
         streams_requests=bool(description.client_streaming),
-        streams_answers=bool(description.server_streaming),
+        streams_responses=bool(description.server_streaming),
         handler=handler,
         policy=policy,
         counts=CallCounts(),

@@ -274,19 +274,19 @@ class Authorizer:
                 self._denials.info("%s is denied %s%s: %s", caller, what, table_in(request), error)
                 raise
 
-        async def checked(answers: Any, request: Any, context: Context) -> AsyncGenerator[Any]:
+        async def checked(responses: Any, request: Any, context: Context) -> AsyncGenerator[Any]:
             """Check the permissions again before each response, since they may be revoked."""
-            async with aclosing(answers):
-                async for answer in answers:
+            async with aclosing(responses):
+                async for response in responses:
                     check(request, context)
-                    yield answer
+                    yield response
 
         def handler(request: Any, context: Context) -> Any:
             check(request, context)
             if rule.is_act:
                 log.info("%s calls %s%s", context.caller_name, what, request_text(request))
-            answers = rule.call(method, request, context)
-            return checked(answers, request, context) if method.streams_answers else answers
+            responses = rule.call(method, request, context)
+            return checked(responses, request, context) if method.streams_responses else responses
 
         return replace(method, handler=handler)
 

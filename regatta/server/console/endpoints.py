@@ -105,7 +105,7 @@ class Endpoints:
         """Authenticate the caller. Raises Unauthenticated, PermissionDenied or Unavailable."""
         await self._call("Cluster/MemberList", MemberListRequest(), context)
 
-    async def answer(self, route: str, fields: Fields, context: Context) -> Json | Events:
+    async def serve(self, route: str, fields: Fields, context: Context) -> Json | Events:
         """Handle the request of an authenticated caller. Raises RegattaError."""
         if route not in self.routes:
             raise NotFound(f"no such path; valid paths are {', '.join(self.routes)}")
@@ -419,8 +419,8 @@ class Endpoints:
         The key keeps its expiry time.
         """
         put = RequestOp.Put(key=bytes_in(fields, "key"), value=bytes_in(fields, "value"))
-        answer = await self._change(RequestOp(request_put=put), fields, context)
-        return {"revision": answer.header.revision}
+        response = await self._change(RequestOp(request_put=put), fields, context)
+        return {"revision": response.header.revision}
 
     async def delete(self, fields: Fields, context: Context) -> Json:
         """Delete a key if it still has the given *revision*."""
@@ -436,8 +436,8 @@ class Endpoints:
         known = fields.get("revision")
         old: KeyValue | None = None
         with suppress(NotFound):  # a put will create the table
-            response = await self._range(RangeRequest(table=table, key=key), context)
-            old = next(iter(response.kvs), None)
+            current = await self._range(RangeRequest(table=table, key=key), context)
+            old = next(iter(current.kvs), None)
         if old is None and operation.HasField("request_delete_range"):
             raise NotFound("key not found", reason=Reason.KEY_NOT_FOUND)
         if known != (old.mod_revision if old else 0):
@@ -449,10 +449,10 @@ class Endpoints:
             if old.deadline_ms and operation.HasField("request_put"):
                 operation.request_put.keep_ttl = True
         (request.failure if old is None else request.success).append(operation)
-        answer = TxnResponse.FromString(await self._call("KV/Txn", request, context))
-        if answer.succeeded != (old is not None):
+        response = TxnResponse.FromString(await self._call("KV/Txn", request, context))
+        if response.succeeded != (old is not None):
             raise Aborted(EXISTS if known == 0 else CHANGED, reason=Reason.CONFLICT)
-        return answer
+        return response
 
     # History.
 

@@ -77,10 +77,10 @@ class Site:
         self._status = status
         self._call_slots = asyncio.Semaphore(calls_max)
 
-    async def answer(self, request: web.BaseRequest) -> web.StreamResponse:
+    async def serve(self, request: web.BaseRequest) -> web.StreamResponse:
         """Handle a request for /console or a path below it."""
         if request.path.startswith(API):
-            response = await self._answer_call(request)
+            response = await self._serve_call(request)
         else:
             response = self._send_file(request)
         response.headers.update(HEADERS)
@@ -103,15 +103,15 @@ class Site:
         headers["Content-Encoding"] = "gzip"
         return web.Response(body=file.packed, headers=headers)
 
-    async def _answer_call(self, request: web.BaseRequest) -> web.StreamResponse:
+    async def _serve_call(self, request: web.BaseRequest) -> web.StreamResponse:
         effects.track(effects.Effects())
         try:
-            answer = await self._call(request)
+            response = await self._call(request)
         except Exception as error:
             return refusal(explain(error, request.raw_path))
-        if not isinstance(answer, dict):
-            return await self._send_events(request, answer)
-        body = json.dumps(answer, separators=(",", ":")).encode()
+        if not isinstance(response, dict):
+            return await self._send_events(request, response)
+        body = json.dumps(response, separators=(",", ":")).encode()
         return web.Response(body=body, headers=JSON)
 
     async def _send_events(self, request: web.BaseRequest, events: Events) -> web.StreamResponse:
@@ -136,7 +136,7 @@ class Site:
                 await self._calls.identify(context)  # before the body is read
                 fields = await read_fields(request)
                 async with self._call_slots:
-                    return await self._calls.answer(request.path.removeprefix(API), fields, context)
+                    return await self._calls.serve(request.path.removeprefix(API), fields, context)
         except TimeoutError:
             raise context.expired() from None
 

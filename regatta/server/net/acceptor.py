@@ -119,7 +119,7 @@ class Acceptor:
                 await self._loop.connect_accepted_socket(make_connection, accepted)
                 return
             await self._handshakes.wait(accepted, handshake_timeout_s)
-            if await self._wrong_protocol.answer_http(accepted, peer) or has_given_up(accepted):
+            if await self._wrong_protocol.respond_to_http(accepted, peer) or has_given_up(accepted):
                 self._drop(accepted, slot)
             else:
                 await self._shake_hands(

@@ -19,7 +19,7 @@ def response_headers(origin: bytes) -> Pairs:
     ]
 
 
-def answer_preflight(call: Call) -> bool:
+def serve_preflight(call: Call) -> bool:
     """Respond to a preflight request, which has no credentials. Returns whether it was one."""
     asked = dict(call.headers)
     if call.method != b"OPTIONS" or b"access-control-request-method" not in asked:

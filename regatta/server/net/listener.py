@@ -25,7 +25,7 @@ from regatta.server.net.unix_socket import SocketFile, bind_unix
 from regatta.server.net.wrong_protocol import WrongProtocol
 
 first_bytes_timeout_s = 10.0  # for a peer to send its first bytes
-close_notify_s = 0.5  # for a peer to answer a TLS close_notify when the node stops
+close_notify_s = 0.5  # for a peer to respond to a TLS close_notify when the node stops
 keepalive_s = 120  # after which a peer that acknowledges or reads nothing is disconnected
 
 TCP_NOTSENT_LOWAT = getattr(socket, "TCP_NOTSENT_LOWAT", 25)  # Linux's number
@@ -59,7 +59,8 @@ class Listener:
         self.due_flushes: list[Connection] = []  # see `Connection.flush_soon`
         self.paused_sockets = PausedSockets()
         self.first_bytes_timeout_s = first_bytes_timeout_s
-        self.answer_idle_s_max = limits.answer_idle_s_max  # for a peer to read part of a response
+        # For a peer to read part of a response.
+        self.response_idle_s_max = limits.response_idle_s_max
         self.guard: Guard | None = None  # checks the requests of its connections
         # True if the peers are reader processes, which send the identity of their clients.
         self.is_relayed = False
@@ -112,7 +113,7 @@ class Listener:
             cut_off = sum(not connection.idle for connection in self._busy)
             if cut_off:
                 logger.warning("aborting connections with calls still in flight: %d", cut_off)
-        # Some peers never answer close_notify; their calls have all ended.
+        # Some peers never respond to close_notify; their calls have all ended.
         elif await within(close_notify_s, self._all_closed):
             return
         for connection in list(self._connections):

@@ -161,7 +161,7 @@ class Guard:
                     refuse(call, PermissionDenied(problem))
                     return
                 call.trust_authority()
-                if is_allowed and cors.answer_preflight(call):
+                if is_allowed and cors.serve_preflight(call):
                     return
             on_call(call)
 

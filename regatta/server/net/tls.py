@@ -188,8 +188,8 @@ def check_own_certificate(
     for context in (outgoing, incoming):  # an expired certificate only causes a warning
         context.verify_flags |= NO_CHECK_TIME
     try:
-        _, answering = shake_hands(outgoing, incoming)
-        answering.do_handshake()
+        _, responding = shake_hands(outgoing, incoming)
+        responding.do_handshake()
     except ssl.SSLError as error:
         raise StartError(
             f"cannot verify {cert_file} with {ca_file}: {reason_of(error)}",

@@ -20,7 +20,7 @@ USE_HTTPS = "This port serves HTTPS: the address must begin with https://"
 USE_HTTP = "This port serves plain HTTP: the address must begin with http://"
 
 
-def answer(text: str) -> bytes:
+def http_response(text: str) -> bytes:
     """Return the response to a request that is not parsed."""
     body = f"{text}\n".encode()
     head = (
@@ -38,11 +38,11 @@ class WrongProtocol:
         self._log = PacedLog(logging.getLogger("regatta.server"), lines_max, interval_s)
 
     @property
-    def use_http_answer(self) -> bytes:
+    def use_http_response(self) -> bytes:
         """The response for TLS clients. Their "wrong version number" is easy to search for."""
-        return answer(USE_HTTP)
+        return http_response(USE_HTTP)
 
-    async def answer_http(self, accepted: socket.socket, peer: str) -> bool:
+    async def respond_to_http(self, accepted: socket.socket, peer: str) -> bool:
         """Ask a peer that sends plain HTTP to use TLS; return False if it does not send HTTP.
 
         Called once the peer has sent something.
@@ -50,7 +50,7 @@ class WrongProtocol:
         if not accepted.recv(1, socket.MSG_PEEK).isalpha():  # TLS begins with the byte 22
             return False
         self._log.debug("%s sent plain HTTP to an HTTPS port", client_name(peer))
-        await send_and_close(accepted, answer(USE_HTTPS))
+        await send_and_close(accepted, http_response(USE_HTTPS))
         return True
 
     def log_tls(self, peer: str) -> None:

@@ -82,7 +82,7 @@ class ReadConfirmer:
             self._relay = Relay(self._socket_path, Peer())
         for reads in new.values():
             request = self._relay.client.ask(self._headers, None)
-            request.listener = functools.partial(self._take_answer, request)
+            request.listener = functools.partial(self._take_response, request)
             self._requests[request] = reads
             message = self._question.message_for(reads[0])
             request.send(b"\0" + len(message).to_bytes(4, "big") + message)
@@ -90,7 +90,7 @@ class ReadConfirmer:
         if self._deadline_timer is None:
             self._check_deadlines_later()
 
-    def _take_answer(self, request: ClientRequest) -> None:
+    def _take_response(self, request: ClientRequest) -> None:
         """Begin or fail the reads if the response is complete; called when a part has arrived."""
         request.take()  # drop the count: the reads run here, on data that is at least as new
         if not (request.ended or request.failed):

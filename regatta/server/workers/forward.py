@@ -193,7 +193,7 @@ class ForwardedStream:
             return
         if not self._sent_all and self.upstream.pending_bytes == 0:
             self._send()
-        self._answer()
+        self._respond()
         self._connection.admit()
 
     def stop(self) -> None:
@@ -241,7 +241,7 @@ class ForwardedStream:
             self._sent_all = True
             self.upstream.end()
 
-    def _answer(self) -> None:
+    def _respond(self) -> None:
         call, upstream = self.call, self.upstream
         data = upstream.take()
         if data:

@@ -113,7 +113,7 @@ async def restore_into(
     try:
         await stage(staged, records, chunks)
         records.check_end(info.end if info.HasField("end") else None)
-        answer = await finish(staged, info, records.revision_floor())
+        response = await finish(staged, info, records.revision_floor())
     except ResourceExhausted:  # free the disk space, also that of a table it was to displace
         await cancel_any(engine, group)
         raise
@@ -121,13 +121,13 @@ async def restore_into(
         if not info.id:  # it cannot resume, and would block other operations
             staged.abandon()
         raise
-    answer.supports_options = supports_options
+    response.supports_options = supports_options
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
-    if not is_short(answer.index):
+    if not is_short(response.index):
         log.warning(
             "table %s continues at revision %d, since it may have had such revisions before: "
             'clients in Lua print only 14 digits; see "Long revisions" in docs/upgrading.md',
-            *(table_name(info.table), answer.index),
+            *(table_name(info.table), response.index),
         )
     if not has_floors:
         log.warning(
@@ -135,7 +135,7 @@ async def restore_into(
             "an older version or have never started: upgrade or start them, and restore it again",
             table_name(info.table),
         )
-    return answer
+    return response
 
 
 async def stage(

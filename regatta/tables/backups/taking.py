@@ -22,7 +22,7 @@ from regatta.base.errors import (
 )
 from regatta.base.threads import in_background
 from regatta.pb.maintenance_pb2 import BackupRequest
-from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
@@ -128,19 +128,19 @@ async def next_pieces(
     # Not closed here: after a cancellation a thread may still be reading the snapshot. It closes
     # when the last reference is dropped.
     snapshot = engine.snapshot()
-    answer = await next_piece(engine, piece_request, snapshot)
+    response = await next_piece(engine, piece_request, snapshot)
     table = readable(snapshot.find(piece_request.table))
-    packed = await in_background(pack, table, piece_request, answer, has_markers)
+    packed = await in_background(pack, table, piece_request, response, has_markers)
     for _ in range(limits.backup_pieces_together - 1):
-        if answer.is_last:
+        if response.is_last:
             break
         await asyncio.sleep(limits.backup_piece_bytes / limits.backup_bytes_per_second)
         following = await engine.peers.sender.make(piece_request, snapshot)
         if following.problem or following.is_too_old:
             break  # the next call reads a newer snapshot
-        answer = following
-        packed += await in_background(pack, table, piece_request, answer, has_markers)
-    return packed, table if answer.is_last else None
+        response = following
+        packed += await in_background(pack, table, piece_request, response, has_markers)
+    return packed, table if response.is_last else None
 
 
 async def begin(
@@ -198,38 +198,38 @@ def cannot_continue(request: BackupRequest, cause: str = "") -> FailedPreconditi
 
 async def next_piece(
     engine: Engine, piece_request: PieceRequest, snapshot: ReadSnapshot
-) -> PieceAnswer:
+) -> PieceResponse:
     """Read the chunk that *piece_request* asks for from *snapshot*."""
     deadline_s = clock.monotonic() + limits.backup_timeout_s
     while True:
-        answer = await engine.peers.sender.make(piece_request, snapshot)
-        if not (answer.problem or answer.is_too_old):
-            return answer
+        response = await engine.peers.sender.make(piece_request, snapshot)
+        if not (response.problem or response.is_too_old):
+            return response
         # Check whether the cause is that the table, and with it its log, was deleted.
         with engine.snapshot() as newest:
             table = newest.find(piece_request.table)
         if table is None or table.group != piece_request.group:
             raise NotFound("the table was deleted during the backup", reason=Reason.TABLE_GONE)
-        if answer.is_too_old:
+        if response.is_too_old:
             raise Aborted(
                 "the table was reset, restored or copied, or more was written than the log retains "
                 "(--raft.log-kept-bytes): take the backup again",
                 reason=Reason.CHANGES_UNAVAILABLE,
             )
         if clock.monotonic() > deadline_s:
-            raise Unavailable(answer.problem)
+            raise Unavailable(response.problem)
         await asyncio.sleep(retry_s)
 
 
 def pack(
-    table: TableState, piece_request: PieceRequest, answer: PieceAnswer, has_markers: bool
+    table: TableState, piece_request: PieceRequest, response: PieceResponse, has_markers: bool
 ) -> list[bytes]:
     """Convert a transfer chunk to backup chunks.
 
     Advances *piece_request* to the next transfer chunk. Raises OutOfRange if records cannot
     express its changes.
     """
-    piece = answer.piece
+    piece = response.piece
     _, piece_request.index, _, _, _, _, piece_request.incarnation, _, _ = HEAD.unpack_from(piece)
     records, piece_request.last_key = records_of(
         table.name, piece, piece_request.last_key, has_markers, bool(table.meta.key_space.changed)

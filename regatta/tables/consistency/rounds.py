@@ -22,25 +22,25 @@ class ComparisonProgress:
         self.has_more = False  # this round has another part
         self._index = 0  # log index of the newest part
         self._begun_s = 0.0
-        self._is_answered = False
+        self._has_response = False
 
     def begin(self, part: ComparedRange) -> None:
         """Record a new part. It is compared again unless a node sends a digest."""
         self._index, self._begun_s = part.index, clock.monotonic()
-        self.next_key, self.has_more, self._is_answered = part.behind, True, False
+        self.next_key, self.has_more, self._has_response = part.behind, True, False
 
     def advance(self, part: ComparedRange, finding: PartDigest) -> None:
         """Advance to the next part, as reported by the first node that has more keys."""
         if (
             part.index == self._index
             and finding.digest
-            and not (self._is_answered and self.next_key)
+            and not (self._has_response and self.next_key)
         ):
-            self.next_key, self.has_more, self._is_answered = finding.end, bool(finding.end), True
+            self.next_key, self.has_more, self._has_response = finding.end, bool(finding.end), True
 
     def can_advance(self) -> bool:
         """Return whether a digest of the newest part has arrived, or the wait has timed out."""
-        return self._is_answered or clock.monotonic() > self._begun_s + limits.compare_wait_s
+        return self._has_response or clock.monotonic() > self._begun_s + limits.compare_wait_s
 
     def is_due(self, interval_s: float) -> bool:
         """Return whether the next round is due. It is due sooner if a replica differed."""

@@ -17,7 +17,7 @@ from regatta.tables.history.skipped import change_before_jump
 from regatta.tables.history.timeline import Moment, Timeline
 from regatta.tables.history.trimmer import HistoryBounds
 from regatta.tables.kv._node_handler import NodeHandler
-from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_answer, txn_answer
+from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_response, txn_response
 from regatta.tables.kv._write_request import SingleWrite
 from regatta.tables.kv.read_snapshots import Reading
 from regatta.tables.watch.progress_check import ProgressTimer, lag_ms_since
@@ -56,7 +56,7 @@ __all__ = [
     "change_before_jump",
     "check_fields",
     "check_table_name",
-    "delete_answer",
+    "delete_response",
     "due_keys",
     "is_table_name",
     "lag_ms_since",
@@ -68,5 +68,5 @@ __all__ = [
     "readable",
     "revision_logged_by",
     "swaps_of",
-    "txn_answer",
+    "txn_response",
 ]

@@ -26,7 +26,7 @@ from regatta.cluster.replica.opening import check_members
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
 from regatta.pb.members_pb2 import DEADLINES, Member
-from regatta.pb.peer_pb2 import Handshake, NodeState, PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import Handshake, NodeState, PieceRequest, PieceResponse
 from regatta.raft import Message
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
@@ -126,47 +126,47 @@ class Peers:
 
     # Transport events.
 
-    async def answer(self, request: bytes) -> bytes:
+    async def respond(self, request: bytes) -> bytes:
         """Return the response to another node's request."""
         if request == FOR_REPORTS:
-            return PieceAnswer(reports=self.reports()).SerializeToString()
+            return PieceResponse(reports=self.reports()).SerializeToString()
         if request == FOR_NODE_STATE:
             state = self.node_state()
             with suppress(OSError, RegattaError, StartError):
                 state.room_bytes = max(self._driver.admission.data_room_bytes(), 0)
-            return PieceAnswer(node_state=state).SerializeToString()
-        return await self.sender.answer(request)
+            return PieceResponse(node_state=state).SerializeToString()
+        return await self.sender.respond(request)
 
     async def reports_of_others(self) -> dict[int, bytes | None]:
         """Return the `reports` of each other node; None if it did not respond, or is too old."""
-        answers = await self._ask_others(FOR_REPORTS)
-        return {node: one.reports if one else None for node, one in answers.items()}
+        responses = await self._ask_others(FOR_REPORTS)
+        return {node: one.reports if one else None for node, one in responses.items()}
 
     async def states_of_others(self) -> list[NodeState]:
         """Return the `node_state` of the other nodes that respond, and are new enough."""
-        answers = await self._ask_others(FOR_NODE_STATE)
-        return [one.node_state for one in answers.values() if one]
+        responses = await self._ask_others(FOR_NODE_STATE)
+        return [one.node_state for one in responses.values() if one]
 
     async def room_of_others(self) -> dict[int, int]:
         """Return the space for data on the other nodes that respond, and are new enough."""
-        answers = await self._ask_others(FOR_NODE_STATE)
-        states = {node: one.node_state for node, one in answers.items() if one}
+        responses = await self._ask_others(FOR_NODE_STATE)
+        states = {node: one.node_state for node, one in responses.items() if one}
         return {node: one.room_bytes for node, one in states.items() if one.HasField("room_bytes")}
 
-    async def _ask_others(self, request: bytes) -> dict[int, PieceAnswer | None]:
+    async def _ask_others(self, request: bytes) -> dict[int, PieceResponse | None]:
         nodes = list(self._driver.other_nodes)
-        answers = await asyncio.gather(*(self._answer_of(node, request) for node in nodes))
-        return dict(zip(nodes, answers, strict=True))
+        responses = await asyncio.gather(*(self._response_of(node, request) for node in nodes))
+        return dict(zip(nodes, responses, strict=True))
 
-    async def _answer_of(self, node: int, request: bytes) -> PieceAnswer | None:
+    async def _response_of(self, node: int, request: bytes) -> PieceResponse | None:
         if self._ask is None or not self._driver.is_reachable(node):
             return None
         try:
             async with asyncio.timeout(limits.peer_reports_wait_s):
-                answer = PieceAnswer.FromString(await self._ask(node, request))
+                response = PieceResponse.FromString(await self._ask(node, request))
         except (OSError, TimeoutError):
             return None
-        return None if answer.problem else answer
+        return None if response.problem else response
 
     def on_handshake(self, handshake: Handshake) -> None:
         """Record the address and version that another node announces."""

@@ -47,7 +47,7 @@ class TxnBytes:
     def adds_data(self) -> bool:
         """Whether it may increase the size of the data."""
     @property
-    def answer_bytes_max(self) -> int:
+    def response_bytes_max(self) -> int:
         """An upper bound on the total size of the responses, whichever list runs."""
     @property
     def work_us(self) -> int:
@@ -65,7 +65,7 @@ class TxnBytes:
         """Whether versions without TTL support would misinterpret the command."""
     def command(self, time_ms: int) -> bytes:
         """Return the Command for the log, with TTLs starting at *time_ms*."""
-    def bound_answer(self, bytes_max: int) -> None:
+    def limit_response(self, bytes_max: int) -> None:
         """Limit the size of the responses. A command that exceeds it fails and changes nothing.
 
         Commands that return no key-value pairs need no limit.
@@ -73,11 +73,11 @@ class TxnBytes:
     def txn(self) -> bytes:
         """Return the encoded Txn without the rest of the request."""
 
-def txn_answer(head: bytes, result: bytes) -> bytes:
+def txn_response(head: bytes, result: bytes) -> bytes:
     """Return *head* with the responses of a CommandResult, as a TxnResponse.
 
-    This and delete_answer release the GIL.
+    This and delete_response release the GIL.
     """
 
-def delete_answer(head: bytes, result: bytes) -> bytes:
+def delete_response(head: bytes, result: bytes) -> bytes:
     """Return *head* with the response to a delete in a CommandResult, as a DeleteRangeResponse."""

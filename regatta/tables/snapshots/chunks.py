@@ -17,7 +17,7 @@ from regatta.cluster.replica import format6
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import meta_message, sources_of
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
 from regatta.storage._read_snapshot import RestoreState
@@ -46,7 +46,7 @@ def make_piece(
     replica: Replica,
     request: PieceRequest,
     stalled: RestoreState | None,
-) -> PieceAnswer:
+) -> PieceResponse:
     """Return the next chunk of the transfer that *request* describes. Runs in a thread.
 
     *stalled* is the state in which the table's restore has stalled, if it has.
@@ -54,16 +54,16 @@ def make_piece(
     try:
         table = snapshot.find(request.table, hidden=not request.for_backup)
         if table is None or table.group != request.group:
-            return PieceAnswer(problem="the table does not exist on this node")
+            return PieceResponse(problem="the table does not exist on this node")
         if not request.reads_table_meta:
             table = format6.marked(table)
         staged = None if request.for_backup else snapshot.restoring(table.group)
         if staged and not (staged == stalled and request.reads_staged_table):
-            return PieceAnswer(problem=IS_RESTORED, is_restoring=True)
+            return PieceResponse(problem=IS_RESTORED, is_restoring=True)
         if request.for_staged_table:
             return make_staged_piece(snapshot, table, staged, request)
         if request.index > table.applied_index and not request.for_backup:
-            return PieceAnswer(problem="this node is also behind")
+            return PieceResponse(problem="this node is also behind")
         position = IndexPosition(request.incarnation, request.index)
         reader = open_log(snapshot, replica, table, position) if request.index else None
         part = next_part(
@@ -72,41 +72,41 @@ def make_piece(
             lambda _: next_pairs(snapshot, table, request),
         )
     except OutOfRange:
-        return PieceAnswer(is_too_old=True)
+        return PieceResponse(is_too_old=True)
     except (DataLoss, StartError) as error:
-        return PieceAnswer(problem=str(error))
+        return PieceResponse(problem=str(error))
     entries, term = part.changes or (b"", table.applied_term)
     if part.pairs is None:  # the next chunk has more entries
         if part.revision == request.index:
-            return PieceAnswer(problem="the log entries are not readable yet")
+            return PieceResponse(problem="the log entries are not readable yet")
         end = table._replace(applied_index=part.revision, applied_term=term)
-        return PieceAnswer(piece=encode_head(request.index, end, 0, entries) + entries)
-    answer = PieceAnswer(is_last=not part.has_more, is_restoring=bool(staged))
-    head = encode_head(request.index, table, IS_LAST * answer.is_last, entries)
-    answer.piece = head + entries + part.pairs
-    if answer.is_last:
-        answer.index, answer.term = table.applied_index, table.applied_term
-        answer.membership = table.membership
-        answer.sources = encode_state(snapshot, table, request)
+        return PieceResponse(piece=encode_head(request.index, end, 0, entries) + entries)
+    response = PieceResponse(is_last=not part.has_more, is_restoring=bool(staged))
+    head = encode_head(request.index, table, IS_LAST * response.is_last, entries)
+    response.piece = head + entries + part.pairs
+    if response.is_last:
+        response.index, response.term = table.applied_index, table.applied_term
+        response.membership = table.membership
+        response.sources = encode_state(snapshot, table, request)
         if staged:
             state = Command(staged_state=snapshot.staged_state(table.group))
-            answer.sources += state.SerializeToString()
-    return answer
+            response.sources += state.SerializeToString()
+    return response
 
 
 def make_staged_piece(
     snapshot: ReadSnapshot, table: TableState, staged: RestoreState | None, request: PieceRequest
-) -> PieceAnswer:
+) -> PieceResponse:
     """Return the next chunk of a staged table."""
     if staged is None or table.applied_index != request.index:
-        return PieceAnswer(problem="the table has changed since its last chunk")
+        return PieceResponse(problem="the table has changed since its last chunk")
     table = table._replace(
         table_id=staged.table_id, key_count=staged.key_count, byte_count=staged.byte_count
     )
     pairs, has_more = next_pairs(snapshot, table, request)
     previous = request.index if request.last_key else 0
     head = encode_head(previous, table, IS_LAST * (not has_more), b"")
-    return PieceAnswer(piece=head + pairs, is_last=not has_more, is_restoring=True)
+    return PieceResponse(piece=head + pairs, is_last=not has_more, is_restoring=True)
 
 
 def next_pairs(
@@ -124,11 +124,11 @@ def next_entries(reader: LogReader | None, log: RaftLog) -> tuple[tuple[bytes, i
     return (entries, term), last
 
 
-def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer:
+def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceResponse:
     """Return the whole catalogue: the members and the list of tables, without their keys."""
     groups, members = snapshot.groups(hidden=True), snapshot.members()
     if not groups:
-        return PieceAnswer(problem="this node has no catalogue yet")
+        return PieceResponse(problem="this node has no catalogue yet")
     catalogue, *tables = groups if request.reads_table_meta else map(format6.marked, groups)
     content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
         [
@@ -147,7 +147,7 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer
     ):
         if record:
             content += TABLE_HEAD.pack(kind, 0, catalogue.incarnation, len(record), 0) + record
-    return PieceAnswer(
+    return PieceResponse(
         is_last=True,
         index=catalogue.applied_index,
         term=catalogue.applied_term,

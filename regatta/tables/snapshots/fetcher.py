@@ -14,7 +14,7 @@ from regatta.base.waiting import Backoff
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
 from regatta.cluster.replica.replica import Replica
-from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
 from regatta.raft import Snapshot, decode_conf_state
 from regatta.storage import META_GROUP
 from regatta.storage._env import Environment
@@ -190,14 +190,14 @@ class Fetcher:
         failed_count, backoff = 0, Backoff(retry_s, limits.copy_retry_s_max)
         while not self._is_futile(replica):
             source = source_for(replica, self._driver.other_nodes, failed_count)
-            answer = await self._next_piece(replica, source, progress, deadline_s)
-            if answer is not None and replica.id != META_GROUP:
-                added = await self._add(replica, answer)
+            response = await self._next_piece(replica, source, progress, deadline_s)
+            if response is not None and replica.id != META_GROUP:
+                added = await self._add(replica, response)
                 progress = added or CopyProgress()
-                if added and answer.is_last and answer.is_restoring:
-                    added = await self._copy_staged(replica, source, answer.index, deadline_s)
-                answer = answer if added else None
-            if answer is None:
+                if added and response.is_last and response.is_restoring:
+                    added = await self._copy_staged(replica, source, response.index, deadline_s)
+                response = response if added else None
+            if response is None:
                 if deadline_s is not None:
                     break
                 async with self._without_slot(replica):
@@ -207,9 +207,9 @@ class Fetcher:
             failed_count = 0
             backoff.reset()
             self.received_count += 1
-            if answer.is_last:
-                members = decode_conf_state(answer.membership)
-                return Snapshot(answer.index, answer.term, members, answer.sources), progress
+            if response.is_last:
+                members = decode_conf_state(response.membership)
+                return Snapshot(response.index, response.term, members, response.sources), progress
         return Snapshot(0, 0, replica.core.conf_state), progress
 
     async def _copy_staged(
@@ -218,11 +218,11 @@ class Fetcher:
         """Fetch the whole staged table as of *index*. Returns None if that fails."""
         progress: CopyProgress | None = CopyProgress(index, is_staged=True)
         while progress and not self._is_futile(replica):
-            answer = await self._next_piece(replica, source, progress, deadline_s)
-            if answer is None:
+            response = await self._next_piece(replica, source, progress, deadline_s)
+            if response is None:
                 break
-            progress = await self._add(replica, answer, is_staged=True)
-            if answer.is_last:
+            progress = await self._add(replica, response, is_staged=True)
+            if response.is_last:
                 return progress
         return None
 
@@ -249,7 +249,7 @@ class Fetcher:
 
     async def _next_piece(
         self, replica: Replica, source: int, progress: CopyProgress, deadline_s: float | None
-    ) -> PieceAnswer | None:
+    ) -> PieceResponse | None:
         """Return the chunk after *progress*, or None if the node cannot send it in time."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout_at(deadline_s):
@@ -258,7 +258,7 @@ class Fetcher:
 
     async def _request_piece(
         self, replica: Replica, source: int, progress: CopyProgress
-    ) -> PieceAnswer | None:
+    ) -> PieceResponse | None:
         request = PieceRequest(
             group=replica.id,
             table=self._name_of(replica.id),
@@ -270,36 +270,40 @@ class Fetcher:
             for_staged_table=progress.is_staged,
         )
         try:
-            answer = PieceAnswer.FromString(await self._ask(source, request.SerializeToString()))
-            if answer.is_too_old:
+            response = PieceResponse.FromString(
+                await self._ask(source, request.SerializeToString())
+            )
+            if response.is_too_old:
                 logger.info("restarting the snapshot transfer of group %d", replica.id)
                 request.index, request.last_key, request.incarnation = 0, b"", b""
-                answer = PieceAnswer.FromString(
+                response = PieceResponse.FromString(
                     await self._ask(source, request.SerializeToString())
                 )
         except (OSError, TimeoutError, DecodeError) as error:
             logger.warning("node %d sent no chunk of group %d: %s", source, replica.id, error)
             return None
-        if answer.problem:
-            logger.info("node %d sent no chunk of group %d: %s", source, replica.id, answer.problem)
+        if response.problem:
+            logger.info(
+                "node %d sent no chunk of group %d: %s", source, replica.id, response.problem
+            )
             return None
-        if replica.id == META_GROUP and not is_catalogue(answer.sources):
+        if replica.id == META_GROUP and not is_catalogue(response.sources):
             logger.warning("node %d sent an invalid catalogue", source)
             return None
-        return answer
+        return response
 
     async def _add(
-        self, replica: Replica, answer: PieceAnswer, *, is_staged: bool = False
+        self, replica: Replica, response: PieceResponse, *, is_staged: bool = False
     ) -> CopyProgress | None:
         """Store a chunk and return the new progress, or None if the transfer must start over."""
-        code, _, payload = await self._writer.add(replica, answer.piece, is_staged=is_staged)
+        code, _, payload = await self._writer.add(replica, response.piece, is_staged=is_staged)
         if code:
             logger.warning(
                 "restarting the snapshot transfer of group %d: %s", replica.id, payload.decode()
             )
             return None
         index, copied_bytes = PROGRESS.unpack_from(payload)
-        _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(answer.piece)
+        _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(response.piece)
         last = payload[PROGRESS.size :]
         progress = CopyProgress(index, last, incarnation, copied_bytes, table_bytes, is_staged)
         self._progress[replica] = progress

@@ -13,7 +13,7 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage._read_snapshot import RestoreState
@@ -38,7 +38,7 @@ class Sender:
         # By group: the progress of a restore that blocks transfers, and when it last changed.
         self._restores: dict[int, tuple[RestoreState | None, float]] = {}
         self._stalled: dict[int, RestoreState] = {}  # by group: where its last restore stalled
-        self._making: set[asyncio.Future[PieceAnswer]] = set()
+        self._making: set[asyncio.Future[PieceResponse]] = set()
         self._is_closed = False
         self.sent_count = 0  # chunks sent
         self.failed_count = 0  # requests that did not get a chunk
@@ -48,57 +48,57 @@ class Sender:
         self._is_closed = True
         await asyncio.gather(*self._making, return_exceptions=True)
 
-    async def answer(self, request: bytes) -> bytes:
-        """Return an encoded PieceAnswer."""
+    async def respond(self, request: bytes) -> bytes:
+        """Return an encoded PieceResponse."""
         is_sent = False
         try:
-            answer = await self._answer(request)
-            is_sent = not answer.problem
+            respond = await self._respond(request)
+            is_sent = not respond.problem
         finally:  # also if the other node has disconnected
             if is_sent:
                 self.sent_count += 1
             else:
                 self.failed_count += 1
-        return answer.SerializeToString()
+        return respond.SerializeToString()
 
-    async def _answer(self, request: bytes) -> PieceAnswer:
+    async def _respond(self, request: bytes) -> PieceResponse:
         try:
             return await self._continue_transfer(PieceRequest.FromString(request))
         except (DecodeError, RegattaError) as error:
-            return PieceAnswer(problem=str(error))
+            return PieceResponse(problem=str(error))
 
-    async def _continue_transfer(self, request: PieceRequest) -> PieceAnswer:
+    async def _continue_transfer(self, request: PieceRequest) -> PieceResponse:
         """Return a chunk, and move the transfer's hold on the log to the end of the chunk."""
         if (replica := self._driver.handler.by_group.get(request.group)) is None:
             return await self.make(request)
         holds, applied = replica.log_holds, replica.done
         holds.add(applied)  # the chunk is read before it waits for its turn
         try:
-            answer = await self.make(request)
+            response = await self.make(request)
         finally:
             holds.remove(applied)
             holds.remove(request.index)
-        if answer.piece and not answer.is_last:
-            holds.add(index_of(answer.piece))
-        return answer
+        if response.piece and not response.is_last:
+            holds.add(index_of(response.piece))
+        return response
 
     async def make(
         self, request: PieceRequest, snapshot: ReadSnapshot | None = None
-    ) -> PieceAnswer:
+    ) -> PieceResponse:
         """Return a chunk of the current data or of *snapshot*, or the reason why there is none."""
         replica = self._driver.handler.by_group.get(request.group)
         if replica is None or replica.failure or self._is_closed:
-            return PieceAnswer(problem="this node does not have the table")
+            return PieceResponse(problem="this node does not have the table")
         making = asyncio.ensure_future(in_background(self._make, replica, request, snapshot))
         self._making.add(making)
         making.add_done_callback(self._making.discard)
-        answer = await asyncio.shield(making)  # a cancellation doesn't stop the thread
-        if answer.is_restoring:
+        response = await asyncio.shield(making)  # a cancellation doesn't stop the thread
+        if response.is_restoring:
             self._cancel_idle_restore(replica)
         # Entries do not count, or new writes could outrun a transfer or a backup.
-        if size := size_without_entries(answer.piece):
+        if size := size_without_entries(response.piece):
             await self._pace(size)
-        return answer
+        return response
 
     def _cancel_idle_restore(self, replica: Replica) -> None:
         """Cancel a stalled restore, and offer its staged table in case there is no quorum."""
@@ -119,7 +119,7 @@ class Sender:
 
     def _make(
         self, replica: Replica, request: PieceRequest, existing: ReadSnapshot | None
-    ) -> PieceAnswer:
+    ) -> PieceResponse:
         """Build a chunk. Runs in a thread."""
         try:
             if existing is not None:
@@ -127,9 +127,11 @@ class Sender:
             with ReadSnapshot(self._data) as snapshot:
                 return self._read(snapshot, replica, request)
         except ResourceExhausted as error:
-            return PieceAnswer(problem=str(error))
+            return PieceResponse(problem=str(error))
 
-    def _read(self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest) -> PieceAnswer:
+    def _read(
+        self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest
+    ) -> PieceResponse:
         if request.group == META_GROUP:
             return make_catalogue(snapshot, request)
         stalled = self._stalled.get(replica.id)

@@ -147,8 +147,8 @@ class Client:
     def get(self, key: bytes) -> bytes:
         """Return a key's value."""
         request = RangeRequest(table=TABLE, key=key)
-        answer = self.calls().range(request, timeout=TIMEOUT_S)
-        value: bytes = answer.kvs[0].value
+        response = self.calls().range(request, timeout=TIMEOUT_S)
+        value: bytes = response.kvs[0].value
         return value
 
     def read(self, key: bytes, range_end: bytes = b"") -> str:

@@ -23,7 +23,7 @@ def tell(held: Held) -> None:
     print(
         f"{kind.name:44} {kind.size:>9,} {1000 * held.loop_s:>8.1f} {1000 * held.loop_most_s:>8.1f}"
         f" {1000 * held.writer_most_s:>8.1f}  {held.what[:100] if held.loop_most_s > 0.01 else ''}"
-        f"{'' if held.answer == kind.good else f'  returned {held.answer}'}",
+        f"{'' if held.response == kind.good else f'  returned {held.response}'}",
         flush=True,
     )
 

@@ -28,7 +28,7 @@ class Held(NamedTuple):
     """Blocking times of one kind of request, in seconds: median and maximum over all runs."""
 
     kind: Kind
-    answer: int
+    response: int
     loop_s: float
     loop_most_s: float
     writer_most_s: float  # of the data thread; the mean if a request took several batches
@@ -65,14 +65,14 @@ async def measure(
 
 async def held_by(engine: Engine, client: Client, kind: Kind, times: int) -> Held:
     """Measure one kind of request."""
-    taken, writer_s, answer, what = [], [0.0], 0, ""
+    taken, writer_s, response, what = [], [0.0], 0, ""
     turns = engine.status.writers["data"].batch_time
     for _ in range(times):
         count, total_s = turns.cumulated()[-1], turns.total_s
         with metered() as meter:
-            answer = await asyncio.to_thread(kind.ask, client)
+            response = await asyncio.to_thread(kind.ask, client)
         taken.append(meter.longest_s)
         what = meter.what if meter.longest_s == max(taken) else what
         if turns.cumulated()[-1] > count:
             writer_s.append((turns.total_s - total_s) / (turns.cumulated()[-1] - count))
-    return Held(kind, answer, median(taken), max(taken), max(writer_s), what)
+    return Held(kind, response, median(taken), max(taken), max(writer_s), what)

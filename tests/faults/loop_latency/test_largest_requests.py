@@ -13,5 +13,5 @@ from tests.faults.loop_latency.node import Held, measure
 def test_largest_requests_get_expected_status(tmp_path: Path) -> None:
     found: list[Held] = []
     asyncio.run(measure(tmp_path, largest.kinds(), 3, found.append))
-    assert {one.kind.name: one.answer for one in found if one.answer != one.kind.good} == {}
+    assert {one.kind.name: one.response for one in found if one.response != one.kind.good} == {}
     assert len(found) > 40

@@ -52,7 +52,7 @@ class ClusterReplay:
         self.recording = recording
         self.disks = {node: Disk(recording.place(node)) for node in NODES}
         self.paused = 0  # the paused node, if any
-        self.answered_count = 0
+        self.responded_count = 0
         self._clients: dict[int, ClusterClient] = {}
 
     def positions(self) -> Iterator[int]:
@@ -90,7 +90,7 @@ class ClusterReplay:
             self._clients.setdefault(number, new).begin()
         elif word == "answered":
             self._clients[number].acknowledge(int(numbers[1]))
-            self.answered_count += 1
+            self.responded_count += 1
 
     def _compare(self, node: int, disk: Disk) -> None:
         """Assert that the trace accounts for every byte in a node's files."""

@@ -153,9 +153,9 @@ class Load:
 async def empty(calls: KV, client: Client) -> int:
     """Delete the whole table of *client* and return the revision."""
     everything = DeleteRangeRequest(table=client.table, key=b"\0", range_end=b"\0", count=True)
-    answer = await calls.delete_range(everything, timeout=TIMEOUT_S)
-    assert answer.deleted == len(client.history.acknowledged)
-    revision: int = answer.header.revision
+    response = await calls.delete_range(everything, timeout=TIMEOUT_S)
+    assert response.deleted == len(client.history.acknowledged)
+    revision: int = response.header.revision
     return revision
 
 

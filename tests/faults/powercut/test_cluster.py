@@ -58,13 +58,13 @@ class Cut(NamedTuple):
 
 
 def choose(
-    recording: ClusterRecording, count: int, chance: random.Random, *, after_answers: bool = False
+    recording: ClusterRecording, count: int, chance: random.Random, *, after_responses: bool = False
 ) -> list[Cut]:
-    """Return *count* sorted cuts; with *after_answers*, only directly after responses."""
+    """Return *count* sorted cuts; with *after_responses*, only directly after responses."""
     replay = ClusterReplay(recording)
     moments = []
     for position in replay.positions():
-        if not after_answers or recording.steps[position].call.data.startswith(b"answered"):
+        if not after_responses or recording.steps[position].call.data.startswith(b"answered"):
             moments.append((position, replay.paused, set(filter(replay.is_syncing, NODES))))
     cuts = []
     for position, paused, syncing in sorted(chance.choices(moments, k=count), key=itemgetter(0)):
@@ -189,13 +189,13 @@ def read_all(node: Daemon) -> dict[bytes, bytes]:
         for table in TABLES:
             everything = RangeRequest(table=table, key=b"\0", range_end=b"\0", linearizable=True)
             try:
-                answer = KV(channel).range(everything, timeout=CALL_S)
+                response = KV(channel).range(everything, timeout=CALL_S)
             except grpc.RpcError as error:
                 if error.code() is not grpc.StatusCode.NOT_FOUND:
                     raise
                 continue  # the cut preceded its creation; otherwise its writes count as lost
-            assert not answer.more
-            found |= {pair.key: pair.value for pair in answer.kvs}
+            assert not response.more
+            found |= {pair.key: pair.value for pair in response.kvs}
     return found
 
 
@@ -209,7 +209,7 @@ def test_followers_that_acknowledge_before_sync_lose_writes(tmp_path: Path, scra
     for _ in range(CONTROL_ROUNDS_MAX):
         cuts = [
             cut._replace(order=(*set(NODES) - {HONEST}, HONEST), powerless=NODES)
-            for cut in choose(recording, CONTROL_CUT_COUNT, chance, after_answers=True)
+            for cut in choose(recording, CONTROL_CUT_COUNT, chance, after_responses=True)
         ]
         problems = cut_power(recording, cuts, scratch, check)
         print(f"{len(problems)} of {len(cuts)} cuts with problems, for example")

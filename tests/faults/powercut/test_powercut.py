@@ -255,12 +255,12 @@ def test_power_cuts_lose_writes_without_journal_syncs(
 ) -> None:
     recording = recordings[0]
     replay = Replay(recording)
-    answered = [
+    responded = [
         (position, replay.phase)
         for position in replay.positions()
         if recording.steps[position].call.data.startswith(b"answered")
     ]
-    cuts = sorted(random.Random(SEED).choices(answered, k=2 * CONTROL_CUT_COUNT))
+    cuts = sorted(random.Random(SEED).choices(responded, k=2 * CONTROL_CUT_COUNT))
     disk = WithoutJournalSyncs(recording.root)
     outcome = cut_power(recording, cuts, SEED, scratch, problem_after_cut, disk)
     print(f"{len(outcome.problems)} of {len(cuts)} cuts with problems, for example")

@@ -112,7 +112,7 @@ def reading_transactions(endpoint: Endpoint) -> None:
 
 
 @attack
-def unread_answers(endpoint: Endpoint) -> None:
+def unread_responses(endpoint: Endpoint) -> None:
     """Request large responses on connections that open no window."""
     hold(endpoint, 100, partial(many_calls, count=4, path=RANGE, body=body(RangeRequest(**ALL))))
 

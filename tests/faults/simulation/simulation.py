@@ -183,7 +183,7 @@ class Simulation:
         self._wait_for("catch-up of all members", lambda: self._all_have_applied(reached))
         if self.scenario.passes_writes:
             self.clients.stop()
-            self._wait_for("response to every write", self._all_are_answered)
+            self._wait_for("response to every write", self._all_have_responses)
 
     def _depends_on_a_leaver(self) -> bool:
         """Return whether nodes need the vote of a removed node, being unaware of its removal.
@@ -223,7 +223,7 @@ class Simulation:
             if self.now > deadline:
                 raise Violation("liveness", f"no {what} in {timeouts_to_heal} election timeouts")
 
-    def _all_are_answered(self) -> bool:
+    def _all_have_responses(self) -> bool:
         members = set(self.invariants.members())
         waiting = [node.replica for node in self.nodes.values() if node.id in members]
         return not any(one.forwarded or one.proposed or one.pending for one in waiting)

@@ -39,7 +39,7 @@ async def repeat(visits: Workload, curve: ResourceUsage, seconds: float) -> None
 
 
 async def soak(daemon: Daemon, seconds: float, seed: int) -> bool:
-    """Run for *seconds* and return whether resource usage stayed flat. Raises WrongAnswer."""
+    """Run for *seconds* and return whether resource usage stayed flat. Raises WrongResponse."""
     visits = Workload(daemon, seed)
     await visits.begin()
     curve = ResourceUsage(daemon)

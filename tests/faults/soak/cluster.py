@@ -197,7 +197,7 @@ def fed(node: Daemon) -> dict[bytes, bytes]:
 
 
 async def soak(nodes: list[Daemon], topic: Topic, seconds: float, seed: int) -> bool:
-    """Run for *seconds* and return whether resource usage stayed flat. Raises WrongAnswer."""
+    """Run for *seconds* and return whether resource usage stayed flat. Raises WrongResponse."""
     return await ClusterSoak(nodes, topic, seconds, seed).run()
 
 

@@ -18,14 +18,14 @@ VALUE_BYTES = (0, 10, 100, 100, 1000, 1000, 5000, 5000, 20_000)
 LARGE_BYTES = (100_000, 300_000)
 
 
-class WrongAnswer(AssertionError):
+class WrongResponse(AssertionError):
     """The daemon returned an incorrect response."""
 
 
 def check(found: object, expected: object, what: str) -> None:
-    """Raise WrongAnswer if *found* differs from *expected*."""
+    """Raise WrongResponse if *found* differs from *expected*."""
     if found != expected:
-        raise WrongAnswer(f"{what}: {str(found)[:200]} instead of {str(expected)[:200]}")
+        raise WrongResponse(f"{what}: {str(found)[:200]} instead of {str(expected)[:200]}")
 
 
 class Api(Protocol):
@@ -57,8 +57,8 @@ class GrpcApi:
     async def get(self, table: bytes, key: bytes) -> bytes | None:
         """Return a value, or None."""
         request = RangeRequest(table=table, key=key, linearizable=True)
-        answer = await self.kv.range(request, timeout=TIMEOUT_S)
-        return answer.kvs[0].value if answer.kvs else None
+        response = await self.kv.range(request, timeout=TIMEOUT_S)
+        return response.kvs[0].value if response.kvs else None
 
     async def pairs(self, table: bytes, key: bytes, range_end: bytes) -> dict[bytes, bytes]:
         """Return a range, by IterateRange."""
@@ -77,9 +77,9 @@ class GrpcApi:
         put = RequestOp(request_put=RequestOp.Put(key=key, value=new))
         read = RequestOp(request_range=RequestOp.Range(key=key))
         request = TxnRequest(table=table, compare=[compare], success=[put, read], failure=[read])
-        answer = await self.kv.txn(request, timeout=TIMEOUT_S)
-        kvs = answer.responses[-1].response_range.kvs
-        return answer.succeeded, kvs[0].value if kvs else b""
+        response = await self.kv.txn(request, timeout=TIMEOUT_S)
+        kvs = response.responses[-1].response_range.kvs
+        return response.succeeded, kvs[0].value if kvs else b""
 
 
 # Takes a path and a body, and returns the HTTP status and the response body.
@@ -99,8 +99,8 @@ class RestApi:
         if status == 404:
             return None
         check(status, 200, f"status of {path} ({body[:200]!r})")
-        answer: dict[str, Any] = json.loads(body)
-        return answer
+        response: dict[str, Any] = json.loads(body)
+        return response
 
     async def put(self, table: bytes, key: bytes, value: bytes) -> None:
         """Store a value."""
@@ -108,15 +108,15 @@ class RestApi:
 
     async def get(self, table: bytes, key: bytes) -> bytes | None:
         """Return a value, or None."""
-        answer = await self._call("/v1/kv/range", table=table, key=key)
-        return None if answer is None else base64.b64decode(answer["kvs"][0].get("value", ""))
+        response = await self._call("/v1/kv/range", table=table, key=key)
+        return None if response is None else base64.b64decode(response["kvs"][0].get("value", ""))
 
     async def pairs(self, table: bytes, key: bytes, range_end: bytes) -> dict[bytes, bytes]:
         """Return a range."""
-        answer = await self._call("/v1/kv/range", table=table, key=key, range_end=range_end) or {}
+        response = await self._call("/v1/kv/range", table=table, key=key, range_end=range_end) or {}
         return {
             base64.b64decode(pair["key"]): base64.b64decode(pair.get("value", ""))
-            for pair in answer.get("kvs", [])
+            for pair in response.get("kvs", [])
         }
 
     async def delete(self, table: bytes, key: bytes, range_end: bytes) -> None:

@@ -145,11 +145,11 @@ class Workload:
             shut_down(connection)
         await self.channel.close()
 
-    def begin_range(self, message: bytes) -> h2peer.Answer:
+    def begin_range(self, message: bytes) -> h2peer.Response:
         """Queue a Range request on the long-lived connection."""
         return self.h2.begin("/regatta.v1.KV/Range", h2peer.frame(message), *GRPC_HEADERS)
 
-    async def finish(self, *responses: h2peer.Answer) -> None:
+    async def finish(self, *responses: h2peer.Response) -> None:
         """Send the queued requests, and wait until *responses* are complete."""
         await wait_until_async(lambda: self.h2.poll(*responses), "responses over HTTP/2")
 
@@ -177,8 +177,8 @@ class Workload:
         async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as group:
 
             async def post(path: str, body: bytes) -> tuple[int, bytes]:
-                async with session.post(url + path, data=body, ssl=tls) as answer:
-                    return answer.status, await answer.read()
+                async with session.post(url + path, data=body, ssl=tls) as response:
+                    return response.status, await response.read()
 
             for keeper in self.http1_keepers:
                 group.create_task(self.keep("REST/1.1", keeper, RestApi(post), deadline_s))
@@ -194,12 +194,12 @@ class Workload:
         while time.monotonic() < deadline_s:
             numbers = [self.chance.randrange(FIXED_KEYS) for _ in range(BATCH)]
             requests = [RangeRequest(table=FIXED, key=fixed_key(number)) for number in numbers]
-            answers = [self.begin_range(r.SerializeToString()) for r in requests]
-            await self.finish(*answers)
-            for number, answer in zip(numbers, answers, strict=True):
-                response = RangeResponse.FromString(answer.messages[0])
-                check(response.kvs[0].value, self.fixed_values[number], "a native read")
-                check(answer.status, 0, "a native read's status")
+            responses = [self.begin_range(r.SerializeToString()) for r in requests]
+            await self.finish(*responses)
+            for number, response in zip(numbers, responses, strict=True):
+                message = RangeResponse.FromString(response.messages[0])
+                check(message.kvs[0].value, self.fixed_values[number], "a native read")
+                check(response.status, 0, "a native read's status")
             self.done["native reads"] += BATCH
             await asyncio.sleep(0.02)
 
@@ -283,10 +283,10 @@ class Workload:
             calls = [self.begin_range(message) for message in MALFORMED_MESSAGES]
             posts = [self.h2.begin("/v1/kv/range", body) for body in MALFORMED_JSON]
             await self.finish(*calls, *posts)
-            for answer in calls:
-                check(answer.status, INVALID_ARGUMENT, "the status of a malformed message")
-            for answer in posts:
-                check(answer.headers[b":status"], b"400", "the status of malformed JSON")
+            for response in calls:
+                check(response.status, INVALID_ARGUMENT, "the status of a malformed message")
+            for response in posts:
+                check(response.headers[b":status"], b"400", "the status of malformed JSON")
             self.done["malformed requests"] += len(calls) + len(posts)
             await asyncio.sleep(0.05)
 
@@ -296,10 +296,10 @@ class Workload:
         reflection = reflection_pb2_grpc.ServerReflectionStub(self.channel)
         request = reflection_pb2.ServerReflectionRequest(list_services="")
         while time.monotonic() < deadline_s:
-            answer = await health.Check(health_pb2.HealthCheckRequest(), timeout=TIMEOUT_S)
-            check(answer.status, health_pb2.HealthCheckResponse.SERVING, "health")
+            response = await health.Check(health_pb2.HealthCheckRequest(), timeout=TIMEOUT_S)
+            check(response.status, health_pb2.HealthCheckResponse.SERVING, "health")
             watch = health.Watch(health_pb2.HealthCheckRequest())
-            check((await watch.read()).status, answer.status, "watched health")
+            check((await watch.read()).status, response.status, "watched health")
             watch.cancel()
             listing = reflection.ServerReflectionInfo(iter([request]), timeout=TIMEOUT_S)
             found = await listing.read()

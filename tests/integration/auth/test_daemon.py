@@ -124,8 +124,8 @@ def call_errors(daemon: Daemon, service: str, method: str, request: object) -> d
     for header in ("", "Basic x", "secret", "Bearer wrong", "bEaReR s e"):
         more = [(b"authorization", header.encode())] if header else []
         body = frame(request.SerializeToString())  # type: ignore[attr-defined]
-        answer, _ = connection.ask(path, body, more=more)
-        found[header] = f"{answer['grpc-status']} {answer.get('grpc-message', '')}".strip()
+        response, _ = connection.ask(path, body, more=more)
+        found[header] = f"{response['grpc-status']} {response.get('grpc-message', '')}".strip()
     return found
 
 

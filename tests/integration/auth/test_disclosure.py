@@ -112,8 +112,8 @@ def test_rest_counts_only_readable_ranges(node: Daemon, route: str, field: str) 
         body = json.dumps(
             fields | ({"ttl_ms": 1} if route == "touch" else {"count": True})
         ).encode()
-        headers, answer = H2(node).ask(f"/v1/kv/{route}", body, None, more=files.bearer("mixed"))
-        assert (headers[":status"], int(json.loads(answer).get(field, 0))) == ("200", expected)
+        headers, response = H2(node).ask(f"/v1/kv/{route}", body, None, more=files.bearer("mixed"))
+        assert (headers[":status"], int(json.loads(response).get(field, 0))) == ("200", expected)
 
 
 @pytest.mark.parametrize("words", [("touch", "--ttl=1h"), ("del", "--yes")])

@@ -44,8 +44,8 @@ def read_rest(status: int, body: bytes) -> tuple[str, str]:
 def by_http2(connection: H2) -> Way:
     def ask(path: str, request: Message, headers: Headers) -> tuple[str, str]:
         body = MessageToJson(request).encode()
-        found, answer = connection.ask(REST_PATHS[path], body, None, more=headers)
-        return read_rest(int(found[":status"]), answer)
+        found, response = connection.ask(REST_PATHS[path], body, None, more=headers)
+        return read_rest(int(found[":status"]), response)
 
     return ask
 
@@ -63,8 +63,8 @@ def by_http1(node: Node, process: int) -> Way:
         lines += [f"{name.decode()}: {value.decode()}" for name, value in headers]
         head = "\r\n".join([*lines, f"Content-Length: {len(body)}", "", ""])
         connection.sendall(head.encode() + body)
-        answer = HTTPResponse(connection)
-        answer.begin()
-        return read_rest(answer.status, answer.read())
+        response = HTTPResponse(connection)
+        response.begin()
+        return read_rest(response.status, response.read())
 
     return ask

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from regatta.cli.exits import NO_ANSWER, SUCCESS, WRONG_USAGE
+from regatta.cli.exits import NO_RESPONSE, SUCCESS, WRONG_USAGE
 from tests.integration.cli.user import Done, User
 
 pytestmark = pytest.mark.long
@@ -25,7 +25,7 @@ def test_bench_reports_why_it_cannot_start(user: User) -> None:
     code, line = failure(user.run("bench", "read", "--value-bytes=3000000"))
     assert (code, "not a size from 1 to 2,097,152" in line) == (WRONG_USAGE, True)
     absent = failure(user.run("bench", "read", "--address=http://localhost:1"))
-    assert absent[0] == NO_ANSWER
+    assert absent[0] == NO_RESPONSE
 
 
 def failure(done: Done) -> tuple[int, str]:

@@ -12,7 +12,7 @@ from regatta.cli.exits import (
     DENIED,
     FAILED,
     INTERRUPTED,
-    NO_ANSWER,
+    NO_RESPONSE,
     NOT_FOUND,
     SUCCESS,
     WRONG_USAGE,
@@ -38,7 +38,7 @@ def test_exit_codes_identify_error(user: User, table: str) -> None:
     assert failure(user.run("hash")) == (DENIED, "Request unauthenticated with bearer")
     code, line = failure(user.run("get", table, "a", "--address=http://localhost:1"))
     assert (code, line) == (
-        NO_ANSWER,
+        NO_RESPONSE,
         "no connection to http://localhost:1: connection refused",
     )
 
@@ -78,7 +78,7 @@ def test_missing_table_exits_with_not_found(user: User, table: str) -> None:
 def test_insecure_accepts_untrusted_certificate(user: User, table: str) -> None:
     del user.variables["REGATTA_CLIENT_CA"]
     code, line = failure(user.run("get", table, "a"))
-    assert (code, "its certificate is not trusted" in line) == (NO_ANSWER, True)
+    assert (code, "its certificate is not trusted" in line) == (NO_RESPONSE, True)
     assert user.run("get", table, "a", "--insecure") == (SUCCESS, b"1", "")
     assert user.run("members", "list", "--insecure", "--token=sesame").code == SUCCESS
 
@@ -87,11 +87,11 @@ def test_silent_node_times_out(user: User) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"http://127.0.0.1:{silent.getsockname()[1]}"
         done = user.run("get", "table", "a", f"--address={address}", "--timeout=300ms")
-    assert failure(done)[0] == NO_ANSWER
+    assert failure(done)[0] == NO_RESPONSE
     assert done.err.endswith("Increase --timeout to wait longer.\n")
 
 
-def test_node_killed_during_request_exits_with_no_answer(
+def test_node_killed_during_request_exits_with_no_response(
     user: User, tmp_path: Path, certificate: Certificate
 ) -> None:
     with Daemon(tmp_path, certificate) as node:
@@ -103,7 +103,7 @@ def test_node_killed_during_request_exits_with_no_answer(
             process.stdout.read(1)
             node.kill_9()
             _, said = process.communicate(timeout=TIMEOUT_S)
-        assert process.returncode == NO_ANSWER
+        assert process.returncode == NO_RESPONSE
         assert said.startswith(b"regatta: no connection to ")  # the scan has tried to resume
 
 

@@ -75,7 +75,7 @@ def other(node: Daemon) -> Iterator[int]:
     except OSError:
         pytest.skip("::1 is not available, or the node listens there")
 
-    def answer() -> None:
+    def respond() -> None:
         with suppress(OSError):  # the listener was closed
             while True:
                 connection, _ = listener.accept()
@@ -83,7 +83,7 @@ def other(node: Daemon) -> Iterator[int]:
                     connection.recv(1000)
                     connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
 
-    threading.Thread(target=answer, daemon=True).start()
+    threading.Thread(target=respond, daemon=True).start()
     yield node.port
     listener.close()
 

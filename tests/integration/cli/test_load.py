@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from regatta.base import limits
-from regatta.cli.exits import FAILED, INTERRUPTED, NO_ANSWER, SUCCESS, WRONG_USAGE
+from regatta.cli.exits import FAILED, INTERRUPTED, NO_RESPONSE, SUCCESS, WRONG_USAGE
 from regatta_client import Table
 from testing.daemon import Certificate, Daemon
 from tests.integration.cli.user import User, variables_of
@@ -166,7 +166,7 @@ def test_load_reports_stored_count_when_node_stops_responding(
             printed = process.communicate(b"".join(map(line_of, range(2000, 4000))))[1].decode()
         finally:
             os.kill(node.process_id, signal.SIGCONT)
-    assert process.returncode == NO_ANSWER
+    assert process.returncode == NO_RESPONSE
     assert printed.endswith("1,000 keys stored so far. Resume with --skip=1000.\n")
 
 

@@ -42,7 +42,7 @@ class Server:
         """Exchange bytes until neither side has any to send."""
         exchange(self.client, self.session)
 
-    def answer(self, code: Code = Code.OK, text: str = "") -> list[bytes]:
+    def respond(self, code: Code = Code.OK, text: str = "") -> list[bytes]:
         """Finish all requests in flight, and return their messages."""
         calls, self.calls[:] = self.calls[:], []
         asked = [call.take_messages() for call in calls]
@@ -62,13 +62,13 @@ def test_each_response_triggers_request_with_new_key() -> None:
     server = Server((1.0, b"key-" + NUMBER + b"!"))
     seen = set()
     for _ in range(50):
-        asked = server.answer()
+        asked = server.respond()
         assert len(asked) == STREAMS
         for message in asked:
             assert len(message) == 5 + 4 + 12 + 1
             assert message[5:9] + message[21:] == b"key-!"
             seen.add(int(message[9:21]))
-    assert server.tally.answered == 50 * STREAMS
+    assert server.tally.responded == 50 * STREAMS
     assert max(seen) < 1000
     assert len(seen) > 250
     server.close()
@@ -79,7 +79,7 @@ def test_each_response_triggers_request_with_new_key() -> None:
 @pytest.mark.parametrize("before", [16384 - 5 - n for n in range(14)])
 def test_key_number_may_span_two_frames(before: int) -> None:
     server = Server((1.0, b"x" * before + NUMBER + b"y" * 20000), key_count=10**12)
-    for message in server.answer():
+    for message in server.respond():
         assert message[5:].strip(b"xy").isdigit()
         assert len(message[5:].strip(b"xy")) == 12
     server.close()
@@ -87,22 +87,22 @@ def test_key_number_may_span_two_frames(before: int) -> None:
 
 def test_requests_are_mixed_by_share() -> None:
     server = Server((0.1, b"a" + NUMBER), (1.0, b"b" + NUMBER))
-    asked = b"".join(message[5:6] for _ in range(250) for message in server.answer())
+    asked = b"".join(message[5:6] for _ in range(250) for message in server.respond())
     assert 130 < asked.count(b"a") < 270
     server.close()
 
 
 def test_failures_are_counted_by_server_message() -> None:
     server = Server((1.0, NUMBER))
-    server.answer(Code.NOT_FOUND, "table not found: grün")
-    server.answer(Code.NOT_FOUND)
-    server.answer()
+    server.respond(Code.NOT_FOUND, "table not found: grün")
+    server.respond(Code.NOT_FOUND)
+    server.respond()
     assert server.tally.failures == {"table not found: grün": STREAMS, "status 5": STREAMS}
     for number in range(100):
-        server.answer(Code.INTERNAL, f"problem {number}")
+        server.respond(Code.INTERNAL, f"problem {number}")
     assert len(server.tally.failures) == 21
     assert server.tally.failures["other reasons"] == 82 * STREAMS
-    assert server.tally.answered == STREAMS
+    assert server.tally.responded == STREAMS
     server.close()
 
 
@@ -123,7 +123,7 @@ def test_latencies_are_accurate_to_one_32nd() -> None:
     steps_ns = sorted(int(10 ** chance.uniform(0, 12)) for _ in range(300))
     for step_ns in steps_ns:
         server.now_ns += step_ns
-        server.answer()
+        server.respond()
     for share in (0.01, 0.5, 0.9, 0.99, 1.0):
         exact_s = steps_ns[int(len(steps_ns) * share) - 1] / 1e9
         assert exact_s < server.tally.latency_s(share) <= exact_s * 33 / 32 + 2e-9

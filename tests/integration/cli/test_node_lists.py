@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from regatta.cli.exits import NO_ANSWER, SUCCESS
+from regatta.cli.exits import NO_RESPONSE, SUCCESS
 from testing.daemon import Certificate, Daemon, free_port
 from testing.nodes import cluster
 from testing.waiting import wait_until
@@ -137,7 +137,7 @@ def test_error_gives_reason_for_each_node(
     user = user_of(tmp_path, node, down, no_tls, hanging)
     user.variables["REGATTA_CLIENT_TIMEOUT"] = "1"
     done = user.run(*command.split())
-    assert done.code == NO_ANSWER
+    assert done.code == NO_RESPONSE
     line = done.err.splitlines()[-2]  # the remedy follows
     assert all(address in line for address in (down, no_tls, hanging))
     assert f"no connection to {down}: connection refused" in line

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from regatta.cli.exits import FAILED, NO_ANSWER, NOT_FOUND, SUCCESS, WRONG_USAGE
+from regatta.cli.exits import FAILED, NO_RESPONSE, NOT_FOUND, SUCCESS, WRONG_USAGE
 from regatta_client import RegattaError
 from testing.daemon import Daemon
 from testing.nodes import cluster
@@ -127,7 +127,7 @@ def test_nothing_is_replaced_without_a_majority(nodes: list[Daemon], admin: User
         refused = admin.run("members", "repair", 2, "lonely")
         assert (refused.code, "no majority" in refused.err) == (FAILED, True)
         assert "cannot reach node 3" in refused.err
-        assert admin.run("members", "repair", 3, "lonely").code == NO_ANSWER
+        assert admin.run("members", "repair", 3, "lonely").code == NO_RESPONSE
     finally:
         nodes[2].start()
     assert values(nodes, "lonely") == [RIGHT, WRONG, RIGHT]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from regatta.base import limits
-from regatta.cli.exits import CONDITION_FALSE, FAILED, NO_ANSWER, SUCCESS, CommandError
+from regatta.cli.exits import CONDITION_FALSE, FAILED, NO_RESPONSE, SUCCESS, CommandError
 from regatta.cli.syncing import attempts
 from regatta.cli.syncing.directory import Directory
 from regatta.cli.syncing.guards import ranges_without
@@ -190,4 +190,4 @@ def test_follower_cluster_compares_with_leaders_newest_state(
         assert user.run("replication", "hold", "config").code == SUCCESS
         table.put("a", "drift")
         code, problem = failure(user.run("sync", "config", "files", "--dry-run", "--exit-code"))
-        assert (code, "has not caught up" in problem) == (NO_ANSWER, True)
+        assert (code, "has not caught up" in problem) == (NO_RESPONSE, True)

@@ -120,7 +120,7 @@ def test_nginx_example_reloads_on_configuration_change(user: User, users: Table)
     def store(text: str) -> None:
         users["site.conf"] = f'server {{ listen 127.0.0.1:{port}; return 200 "{text}"; }}'
 
-    def answer() -> str:
+    def served_text() -> str:
         with suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}") as found:
             return str(found.read().decode())
         return ""
@@ -131,15 +131,15 @@ def test_nginx_example_reloads_on_configuration_change(user: User, users: Table)
         with running(shlex.split(line), user):
             for text in "one", "two":
                 store(text)
-                wait_until(lambda text=text: answer() == text, answer)
+                wait_until(lambda text=text: served_text() == text, served_text)
             site, log = user.home / "site.conf", user.home / "error.log"
             good = site.read_text()
             users["site.conf"] = "broken;"
             wait_until(lambda: "broken" in log.read_text() and site.read_text() == good)
             store("three")
-            wait_until(lambda: answer() == "three", answer)
+            wait_until(lambda: served_text() == "three", served_text)
             users.delete("site.conf")
-            wait_until(lambda: site.read_text() == "" and answer() == "", answer)
+            wait_until(lambda: site.read_text() == "" and served_text() == "", served_text)
     finally:
         user.shell("nginx -s quit")
 

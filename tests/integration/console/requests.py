@@ -10,7 +10,7 @@ from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """The status and JSON body of a response."""
 
     status: int
@@ -34,7 +34,7 @@ def ask(
     tls: ssl.SSLContext | None = None,
     headers: dict[str, str] | None = None,
     **fields: Any,
-) -> Answer:
+) -> Response:
     """Send a request to a route; bytes in *fields* are encoded as base64."""
     sent = {"Content-Type": "application/json"} | (headers or {})
     if token:
@@ -48,16 +48,16 @@ def ask(
         )
     try:
         connection.request("POST", f"/console/api/{route}", json.dumps(encoded), sent)
-        answer = connection.getresponse()
-        return Answer(answer.status, json.loads(answer.read()))
+        response = connection.getresponse()
+        return Response(response.status, json.loads(response.read()))
     finally:
         connection.close()
 
 
-def names(answer: Answer, of: str = "tables") -> list[bytes]:
+def names(response: Response, of: str = "tables") -> list[bytes]:
     """Return the names of tables or of entries."""
-    assert answer.status == 200, answer
-    found = answer.fields[of]
+    assert response.status == 200, response
+    found = response.fields[of]
     return [b64decode(name_of(one)) for one in found]
 
 

@@ -50,9 +50,9 @@ def test_remote_console_is_disabled_without_acl_file(stopped_daemon: Daemon) -> 
     stopped_daemon.flags = (f"--rest.address=http://0.0.0.0:{stopped_daemon.rest_port}",)
     stopped_daemon.start()
     for route in Endpoints.routes:
-        answer = ask(stopped_daemon, route, table=b"t")
-        assert answer.status == 403
-        assert "--api.access-filename" in answer.problem
+        response = ask(stopped_daemon, route, table=b"t")
+        assert response.status == 403
+        assert "--api.access-filename" in response.problem
 
 
 @pytest.fixture(scope="module")
@@ -142,8 +142,8 @@ def test_client_certificates_authenticate_as_on_api_port(
     flags = f"--api.ca-filename={ca}", f"--rest.ca-filename={ca}", f"--api.access-filename={access}"
     with start(tmp_path, own, alice, *flags) as node:
         assert names(ask(node, "tables", tls=client_context(ca, alice))) == []
-        answer = ask(node, "tables", tls=client_context(ca, bob))
-        assert (answer.status, "bob" in answer.problem) == (403, True)
+        response = ask(node, "tables", tls=client_context(ca, bob))
+        assert (response.status, "bob" in response.problem) == (403, True)
         with pytest.raises(ssl.SSLError):
             ask(node, "tables", tls=client_context(ca))
 
@@ -174,8 +174,8 @@ def test_certificate_with_disallowed_name_is_rejected(
     flags = f"--api.ca-filename={ca}", f"--rest.ca-filename={ca}", "--api.allowed-cn=alice"
     with start(tmp_path, own, alice, *flags) as node:
         assert ask(node, "settings", tls=client_context(ca, alice)).status == 200
-        answer = ask(node, "settings", tls=client_context(ca, bob))
-        assert (answer.status, "--api.allowed-cn" in answer.problem) == (403, True)
+        response = ask(node, "settings", tls=client_context(ca, bob))
+        assert (response.status, "--api.allowed-cn" in response.problem) == (403, True)
 
 
 @pytest.mark.long
@@ -183,8 +183,8 @@ def test_proxied_request_needs_token(stopped_daemon: Daemon, guarded: Daemon) ->
     stopped_daemon.start()
     by_proxy = {"X-Forwarded-For": "192.0.2.1"}
     assert ask(stopped_daemon, "tables").status == 200
-    answer = ask(stopped_daemon, "tables", headers=by_proxy)
-    assert (answer.status, "through a proxy" in answer.problem) == (403, True)
+    response = ask(stopped_daemon, "tables", headers=by_proxy)
+    assert (response.status, "through a proxy" in response.problem) == (403, True)
     assert ask(guarded, "tables", "operator", headers=by_proxy).status == 200
 
 
@@ -195,5 +195,5 @@ def test_cross_site_requests_are_rejected(guarded: Daemon) -> None:
         {"Sec-Fetch-Site": "same-site"},
         {"Host": "evil.example"},
     ):
-        answer = ask(guarded, "put", "operator", headers=headers, table=b"orders", key=b"k")
-        assert answer.status == 403
+        response = ask(guarded, "put", "operator", headers=headers, table=b"orders", key=b"k")
+        assert response.status == 403

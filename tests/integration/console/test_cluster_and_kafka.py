@@ -111,7 +111,7 @@ def test_node_waiting_for_peers_shows_reason(browser: Browser, tmp_path: Path) -
     node = make_nodes(tmp_path, 3)[0]
     node.launch()
     try:
-        wait_until(lambda: is_answering(node), "the console does not respond")
+        wait_until(lambda: is_responding(node), "the console does not respond")
         with opened(browser, node, "overview", fails=("503",)) as page:
             expect(page.locator("#node")).to_have_text("This node Not ready")
             expect(page.get_by_role("alert")).to_contain_text("a majority is up")
@@ -120,7 +120,7 @@ def test_node_waiting_for_peers_shows_reason(browser: Browser, tmp_path: Path) -
         node.kill_9()
 
 
-def is_answering(node: Daemon) -> bool:
+def is_responding(node: Daemon) -> bool:
     """Return whether a starting node responds on its admin port."""
     try:
         return ask(node, "health").status == 503

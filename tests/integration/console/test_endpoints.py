@@ -23,7 +23,7 @@ from testing.daemon import KV, Certificate, Daemon
 from testing.processes import peak_bytes
 from testing.waiting import TIMEOUT_S
 from tests.integration.console.page_objects import fill
-from tests.integration.console.requests import Answer, ask, b64, names
+from tests.integration.console.requests import Response, ask, b64, names
 from tests.integration.daemon.scrape import fetch
 
 ROOT = Path(__file__).parents[3]
@@ -98,7 +98,7 @@ def test_key_is_written_read_and_deleted(node: Daemon) -> None:
     revision = ask(node, "put", **place, value=b"", revision=revision).fields["revision"]
     assert ask(node, "delete", **place, revision=revision).status == 200
     assert ask(node, "delete", **place, revision=revision).status == 404
-    assert ask(node, "pair", **place) == Answer(
+    assert ask(node, "pair", **place) == Response(
         404,
         {
             "error": "key not found",
@@ -249,18 +249,18 @@ def test_page_size_is_limited(node: Daemon, kv: KV) -> None:
 def test_invalid_request_returns_descriptive_error(
     node: Daemon, route: str, fields: dict[str, object], status: int, problem: str
 ) -> None:
-    answer = ask(node, route, **fields)
-    assert answer.status == status
-    assert answer.problem.startswith(problem)
+    response = ask(node, route, **fields)
+    assert response.status == status
+    assert response.problem.startswith(problem)
 
 
 @pytest.mark.long
 def test_body_must_be_small_json_object(node: Daemon) -> None:
-    answer = ask(node, "put", value="x" * body_bytes_max)
-    assert (answer.status, "regatta put" in answer.problem) == (429, True)
+    response = ask(node, "put", value="x" * body_bytes_max)
+    assert (response.status, "regatta put" in response.problem) == (429, True)
     for content_type in ("text/plain", "application/x-www-form-urlencoded", ""):
-        answer = ask(node, "overview", headers={"Content-Type": content_type})
-        assert (answer.status, answer.problem.partition(",")[0]) == (400, "use POST")
+        response = ask(node, "overview", headers={"Content-Type": content_type})
+        assert (response.status, response.problem.partition(",")[0]) == (400, "use POST")
     assert fetch(node, "/console/api/overview").status == 400
 
 
@@ -288,8 +288,8 @@ def test_static_files_are_compressed_and_cacheable(node: Daemon) -> None:
 def test_writes_are_rejected_without_console_write_flag(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for route in ("put", "delete"):
-        answer = ask(stopped_daemon, route, table=b"t", key=b"k")
-        assert (answer.status, "--console.write" in answer.problem) == (403, True)
+        response = ask(stopped_daemon, route, table=b"t", key=b"k")
+        assert (response.status, "--console.write" in response.problem) == (403, True)
     assert names(ask(stopped_daemon, "tables")) == []
 
 

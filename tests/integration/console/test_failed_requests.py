@@ -147,7 +147,7 @@ def test_waiter_that_leaves_a_lock_has_not_failed(node: Daemon) -> None:
         port = int(etcd_address(node).rpartition(":")[2])
         with counted(node, LOCK, failed_count=0):
             waiter = HalfClosed(port, Ending.PLAIN, sent.data, lambda: wait_for_queue(2))
-            (response,) = sent.answers(waiter.read_all())
+            (response,) = sent.responses(waiter.read_all())
         assert response.status == Code.FAILED_PRECONDITION
 
 

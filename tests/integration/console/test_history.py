@@ -219,8 +219,8 @@ def test_restore_needs_a_key_and_both_revisions(node: Daemon, kv: KV) -> None:
     at, newest = put(kv, b"checked", b"k", b"old"), put(kv, b"checked", b"k", b"new")
     valid = {"table": b"checked", "key": b"k", "at": at, "revision": newest}
     for name in ("key", "at", "revision"):
-        answer = ask(node, "restore", **{one: valid[one] for one in valid if one != name})
-        assert (answer.status, answer.problem.split()[0]) == (400, name)
+        response = ask(node, "restore", **{one: valid[one] for one in valid if one != name})
+        assert (response.status, response.problem.split()[0]) == (400, name)
     for after in (5, "\ud800", "nonsense"):
         assert ask(node, "history", table=b"checked", after=after).status == 400
     assert stored(kv, b"checked", b"k") == b"new"

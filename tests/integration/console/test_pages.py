@@ -357,10 +357,10 @@ def test_key_is_created_edited_and_deleted(browser: Browser, node: Daemon) -> No
         page.get_by_role("button", name="Edit").click()
         kv.put(PutRequest(table=b"sessions", key=b"a new one", value=b"of somebody else"))
         page.get_by_role("textbox", name="Value").fill("second")
-        with page.expect_response("**/api/put") as answer:
+        with page.expect_response("**/api/put") as response:
             page.get_by_role("button", name="Store").click()
-        assert answer.value.status == 409
-        assert "another client" in answer.value.json()["message"]
+        assert response.value.status == 409
+        assert "another client" in response.value.json()["message"]
         # The error and the change notice may arrive in either order; both contain this text.
         expect(page.get_by_role("alert")).to_contain_text("reload it")
         keep_picture(page, "editor")
@@ -468,13 +468,13 @@ def test_disabled_console_explains_how_to_enable_it(
 
 
 def test_outdated_page_asks_for_reload(browser: Browser, node: Daemon) -> None:
-    def answer(route: Route) -> None:
+    def respond(route: Route) -> None:
         found = route.fetch()
         route.fulfill(response=found, json=found.json() | {"version": "99.0"})
 
     with opened(browser, node, "kafka") as page:
         expect(page.locator("#node")).to_contain_text("Ready")
-        page.route("**/api/health", answer)
+        page.route("**/api/health", respond)
         expect(page.locator("#contact")).to_contain_text("99.0: reload this page")
 
 

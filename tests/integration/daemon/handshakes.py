@@ -55,9 +55,9 @@ async def outcome(port: int, context: ssl.SSLContext) -> str:
     try:
         reader, writer = await asyncio.open_connection("localhost", port, ssl=context)
         writer.write(LIST)
-        answer = await reader.read()
+        response = await reader.read()
         writer.close()
-        return answer.split(b" ")[1].decode()
+        return response.split(b" ")[1].decode()
     except ssl.SSLError as error:
         return str(error.reason)
 
@@ -91,7 +91,7 @@ def read_during_handshakes(node: Daemon, authority: Authority) -> float:
                 for _ in range(50)
                 for expected, context in contexts.items()
             ]
-            found = await asyncio.gather(*[answer for _, answer in asked])
+            found = await asyncio.gather(*[response for _, response in asked])
             assert Counter(found) == Counter(expected for expected, _ in asked)
 
     done = threading.Event()

@@ -26,5 +26,5 @@ class Maintenance:
 
     def reset(self, **options: Any) -> ResetResponse:
         """Empty all tables."""
-        answer: ResetResponse = self._reset(ResetRequest(**options), timeout=TIMEOUT_S)
-        return answer
+        response: ResetResponse = self._reset(ResetRequest(**options), timeout=TIMEOUT_S)
+        return response

@@ -24,11 +24,11 @@ MIB = 1024 * 1024
 KEY_BYTES_MAX = 1024
 VALUE_BYTES_MAX = 2 * MIB
 PAGE_BYTES_MAX = 4 * MIB - 1024
-TXN_ANSWER_BYTES_MAX = 16 * MIB
+TXN_RESPONSE_BYTES_MAX = 16 * MIB
 REQUEST_BYTES_MAX = 4 * MIB
 
 Filled = TypeVar("Filled", bound=Any)
-Answer = TypeVar("Answer", PutResponse, DeleteRangeResponse, TxnResponse)
+Response = TypeVar("Response", PutResponse, DeleteRangeResponse, TxnResponse)
 Request = RangeRequest | PutRequest | DeleteRangeRequest | TxnRequest
 
 
@@ -98,32 +98,32 @@ class Table:
             size += RangeResponse(kvs=[shown]).ByteSize()
         yield Page(pairs, cut)
 
-    def put(self, request: Any, answer: Filled) -> Filled:
-        """Store a key, and fill in *answer*, an empty Put response."""
+    def put(self, request: Any, response: Filled) -> Filled:
+        """Store a key, and fill in *response*, an empty Put response."""
         before = self.pairs.get(request.key)
         if before is not None and request.prev_kv:
-            answer.prev_kv.CopyFrom(before)
+            response.prev_kv.CopyFrom(before)
         self.pairs[request.key] = KeyValue(
             key=request.key,
             create_revision=self.revision if before is None else before.create_revision,
             mod_revision=self.revision,
             value=request.value,
         )
-        return answer
+        return response
 
-    def delete(self, request: Any, answer: Filled) -> Filled:
-        """Delete keys, and fill in *answer*, an empty DeleteRange response."""
+    def delete(self, request: Any, response: Filled) -> Filled:
+        """Delete keys, and fill in *response*, an empty DeleteRange response."""
         found = self.selected(request.key, request.range_end)
         if request.prev_kv:
             page = next(self.pages(RangeRequest(key=request.key, range_end=request.range_end)))
             if page.more:
                 raise Refusal(EXHAUSTED, "the previous values exceed 4 MiB; nothing was changed")
-            answer.prev_kvs.extend(found)
+            response.prev_kvs.extend(found)
         if request.prev_kv or request.count:
-            answer.deleted = len(found)
+            response.deleted = len(found)
         for pair in found:
             del self.pairs[pair.key]
-        return answer
+        return response
 
     def holds(self, compare: Compare) -> bool:
         """Return whether a comparison holds."""
@@ -142,7 +142,7 @@ class Table:
         """Run a transaction."""
         succeeded = all(self.holds(compare) for compare in request.compare)
         responses = []
-        size, bytes_max, text = 0, TXN_ANSWER_BYTES_MAX, "16 MiB"
+        size, bytes_max, text = 0, TXN_RESPONSE_BYTES_MAX, "16 MiB"
         if any(
             one.WhichOneof("request") != "request_range"
             for one in [*request.success, *request.failure]
@@ -159,7 +159,7 @@ class Table:
             elif kind == "request_delete_range":
                 filled = self.delete(body, ResponseOp.DeleteRange())
             else:
-                filled = self.answer_of(next(self.pages(body)), body, ResponseOp.Range())
+                filled = self.response_of(next(self.pages(body)), body, ResponseOp.Range())
             responses.append(ResponseOp(**{kind.replace("request", "response"): filled}))
             size += CommandResult(responses=responses[-1:]).ByteSize()
             if size > bytes_max:
@@ -168,12 +168,12 @@ class Table:
         return TxnResponse(succeeded=succeeded, responses=responses)
 
     @staticmethod
-    def answer_of(page: Page, request: Any, answer: Filled) -> Filled:
-        """Fill in *answer*, an empty range response, from a page."""
-        answer.more, answer.count = page.more, len(page.pairs)
+    def response_of(page: Page, request: Any, response: Filled) -> Filled:
+        """Fill in *response*, an empty range response, from a page."""
+        response.more, response.count = page.more, len(page.pairs)
         if not request.count_only:
-            answer.kvs.extend(page.pairs)
-        return answer
+            response.kvs.extend(page.pairs)
+        return response
 
 
 class Model:
@@ -191,8 +191,8 @@ class Model:
     def range(self, request: RangeRequest) -> RangeResponse:
         """Return the response to Range. Like the other methods, raise Refusal for an error."""
         table = self._readable(request)
-        answer = RangeResponse(revision=table.revision)
-        return Table.answer_of(next(table.pages(request)), request, answer)
+        response = RangeResponse(revision=table.revision)
+        return Table.response_of(next(table.pages(request)), request, response)
 
     def iterate_range(self, request: RangeRequest) -> list[RangeResponse]:
         """Return all response messages of IterateRange."""
@@ -201,7 +201,8 @@ class Model:
         # The last message never sets `more`, even if a limit truncates the range.
         pages[-1] = pages[-1]._replace(more=False)
         return [
-            Table.answer_of(page, request, RangeResponse(revision=table.revision)) for page in pages
+            Table.response_of(page, request, RangeResponse(revision=table.revision))
+            for page in pages
         ]
 
     def put(self, request: PutRequest) -> PutResponse:
@@ -231,9 +232,9 @@ class Model:
             return self._write(request.table, lambda table: table.txn(request), adds_data=adds_data)
         if request.table not in self.tables:
             raise Refusal("NOT_FOUND", "table not found")
-        answer = self.tables[request.table].txn(request)
-        answer.revision = self.tables[request.table].revision
-        return answer
+        response = self.tables[request.table].txn(request)
+        response.revision = self.tables[request.table].revision
+        return response
 
     def _readable(self, request: RangeRequest) -> Table:
         check_options(request)
@@ -244,8 +245,8 @@ class Model:
         return self.tables[request.table]
 
     def _write(
-        self, name: bytes, change: Callable[[Table], Answer], *, adds_data: bool = True
-    ) -> Answer:
+        self, name: bytes, change: Callable[[Table], Response], *, adds_data: bool = True
+    ) -> Response:
         """Change a table, creating it if data is added, and set the revision in the response.
 
         A rejected change is rolled back, but its entry stays in the log.
@@ -255,10 +256,10 @@ class Model:
         before = self.tables.setdefault(name, Table())
         before.revision += 1
         table = before.copy()
-        answer = change(table)
-        answer.header.revision = table.revision
+        response = change(table)
+        response.header.revision = table.revision
         self.tables[name] = table
-        return answer
+        return response
 
 
 def passes(request: RangeRequest, pair: KeyValue) -> bool:

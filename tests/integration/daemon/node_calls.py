@@ -44,14 +44,14 @@ def keys(node: Daemon, *, linearizable: bool = False, **metadata: str) -> list[b
     )
     with node.channel() as channel:
         named = [(f"regatta-{name.replace('_', '-')}", value) for name, value in metadata.items()]
-        answer = KV(channel).range(everything, timeout=TIMEOUT_S, metadata=named)
-    return [pair.key for pair in answer.kvs]
+        response = KV(channel).range(everything, timeout=TIMEOUT_S, metadata=named)
+    return [pair.key for pair in response.kvs]
 
 
 def metrics(node: Daemon) -> dict[str, float]:
     """Return the metrics of a node, keyed by name including any labels."""
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
-        lines = answer.read().decode().splitlines()
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as response:
+        lines = response.read().decode().splitlines()
     return {
         name: float(value)
         for name, _, value in (line.rpartition(" ") for line in lines if line[0] != "#")
@@ -61,8 +61,8 @@ def metrics(node: Daemon) -> dict[str, float]:
 def readiness(node: Daemon) -> str:
     """Return the response body of /readyz."""
     try:
-        with urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=TIMEOUT_S) as answer:
-            return str(answer.read().decode())
+        with urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=TIMEOUT_S) as response:
+            return str(response.read().decode())
     except HTTPError as error:
         return error.read().decode()
     except URLError:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import ngh2
 
 from testing.daemon import Daemon
-from testing.h2peer import Answer, http_headers
+from testing.h2peer import Response, http_headers
 from testing.hostile_http2 import Endpoint
 
 
@@ -23,14 +23,14 @@ class H2:
         self.socket = connected(daemon, "h2")
         self.client = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration())
         self.client.initiate_connection({})
-        self._responses: dict[int, Answer] = {}
+        self._responses: dict[int, Response] = {}
         self._flush()  # a node closes a connection that sends no preface
 
-    def begin(self, path: str, body: bytes, *headers: tuple[bytes, bytes]) -> Answer:
+    def begin(self, path: str, body: bytes, *headers: tuple[bytes, bytes]) -> Response:
         """Queue a request, and return the object that collects its response."""
         stream = self.client.send_request(http_headers(b"POST", path.encode(), *headers))
         self.client.send_data(stream, body, end_stream=True)
-        return self._responses.setdefault(stream, Answer())
+        return self._responses.setdefault(stream, Response())
 
     def ask(
         self,
@@ -53,7 +53,7 @@ class H2:
         found = {name.decode(): value.decode() for name, value in response.headers.items()}
         return found, bytes(response.body)
 
-    def poll(self, *responses: Answer) -> bool:
+    def poll(self, *responses: Response) -> bool:
         """Send what is queued, process what has arrived, and return whether *responses* ended."""
         self._flush()
         while select.select([self.socket], [], [], 0)[0]:

@@ -27,20 +27,20 @@ async def send(calls: KV, table: bytes, history: History, operation: Operation) 
     """Send one operation, check the response, and return the revision of the write."""
     if isinstance(operation, Put):
         request = PutRequest(table=table, key=operation.key, value=operation.value)
-        answer = await calls.put(request, timeout=TIMEOUT_S)
+        response = await calls.put(request, timeout=TIMEOUT_S)
     elif isinstance(operation, DeleteRange):
-        answer = await calls.delete_range(
+        response = await calls.delete_range(
             DeleteRangeRequest(
                 table=table, key=operation.start, range_end=operation.end, count=True
             ),
             timeout=TIMEOUT_S,
         )
         before = history.acknowledged
-        assert answer.deleted == len(before) - len(operation.apply(before))
+        assert response.deleted == len(before) - len(operation.apply(before))
     else:
         # If the guard fails, this writes a key that no history accounts for.
         poison = Put(history.prefix + b"guard failed", b"")
-        answer = await calls.txn(
+        response = await calls.txn(
             TxnRequest(
                 table=table,
                 compare=guard_of(operation),
@@ -49,7 +49,7 @@ async def send(calls: KV, table: bytes, history: History, operation: Operation) 
             ),
             timeout=TIMEOUT_S,
         )
-        assert answer.succeeded
-        assert len(answer.responses) == len(operation.steps)
-    revision: int = answer.header.revision
+        assert response.succeeded
+        assert len(response.responses) == len(operation.steps)
+    revision: int = response.header.revision
     return revision

@@ -13,7 +13,7 @@ from testing.waiting import TIMEOUT_S
 RANGE, PUT, DELETE = "/v1/kv/range", "/v1/kv/put", "/v1/kv/deleterange"
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """An HTTP response, with header names in lower case."""
 
     status: int
@@ -26,12 +26,12 @@ class Answer(NamedTuple):
         return json.loads(self.body)
 
 
-Send = Callable[[Daemon, str, str, Mapping[str, str], bytes], Answer]
+Send = Callable[[Daemon, str, str, Mapping[str, str], bytes], Response]
 
 
 def send_http1(
     daemon: Daemon, method: str, path: str, headers: Mapping[str, str], body: bytes
-) -> Answer:
+) -> Response:
     """Send one request over HTTP/1.1."""
     trust = ssl.create_default_context(cafile=str(daemon.certificate.certificate_path))
     trust.set_alpn_protocols(["http/1.1"])
@@ -40,9 +40,9 @@ def send_http1(
     )
     try:
         connection.request(method, path, body, dict(headers))
-        answer = connection.getresponse()
-        found = {name.lower(): value for name, value in answer.getheaders()}
-        return Answer(answer.status, found, answer.read())
+        response = connection.getresponse()
+        found = {name.lower(): value for name, value in response.getheaders()}
+        return Response(response.status, found, response.read())
     finally:
         connection.close()
 
@@ -56,11 +56,11 @@ class Client:
 
     def send(
         self, method: str, path: str, body: bytes = b"", headers: Mapping[str, str] | None = None
-    ) -> Answer:
+    ) -> Response:
         """Send an arbitrary request."""
         return self._send(self.daemon, method, path, headers or {}, body)
 
-    def post(self, path: str, **fields: Any) -> Answer:
+    def post(self, path: str, **fields: Any) -> Response:
         """Send *fields* as JSON, bytes as base64."""
         message = {
             name: encoded(value) if isinstance(value, bytes) else value

@@ -14,7 +14,7 @@ from testing.waiting import TIMEOUT_S
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """An HTTP response."""
 
     status: int
@@ -28,15 +28,15 @@ class Answer:
         return (gzip.decompress(self.body) if zipped else self.body).decode()
 
 
-def fetch(daemon: Daemon, path: str, method: str = "GET", **headers: str) -> Answer:
+def fetch(daemon: Daemon, path: str, method: str = "GET", **headers: str) -> Response:
     """Send one request; an underscore in a header name stands for a hyphen."""
     connection = http.client.HTTPConnection("127.0.0.1", daemon.rest_port, timeout=TIMEOUT_S)
     try:
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         connection.request(method, path, headers=named)
-        answer = connection.getresponse()
-        found = {name.lower(): value for name, value in answer.getheaders()}
-        return Answer(answer.status, found, answer.read())
+        response = connection.getresponse()
+        found = {name.lower(): value for name, value in response.getheaders()}
+        return Response(response.status, found, response.read())
     finally:
         connection.close()
 

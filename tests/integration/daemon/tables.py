@@ -41,8 +41,8 @@ class Table:
     def put(self, key: bytes, value: bytes = b"", **options: Any) -> PutResponse:
         """Store a key."""
         request = PutRequest(table=self.name, key=key, value=value, **options)
-        answer: PutResponse = self.calls.put(request, timeout=TIMEOUT_S)
-        return answer
+        response: PutResponse = self.calls.put(request, timeout=TIMEOUT_S)
+        return response
 
     def put_all(self, *keys: bytes) -> None:
         """Store each key with itself as the value, in one transaction."""
@@ -51,8 +51,8 @@ class Table:
     def range(self, key: bytes, range_end: bytes = b"", **options: Any) -> RangeResponse:
         """Read one page."""
         request = RangeRequest(table=self.name, key=key, range_end=range_end, **options)
-        answer: RangeResponse = self.calls.range(request, timeout=TIMEOUT_S)
-        return answer
+        response: RangeResponse = self.calls.range(request, timeout=TIMEOUT_S)
+        return response
 
     def pages(self, key: bytes, range_end: bytes = b"", **options: Any) -> list[RangeResponse]:
         """Read every page of an IterateRange."""
@@ -62,8 +62,8 @@ class Table:
     def delete(self, key: bytes, range_end: bytes = b"", **options: Any) -> DeleteRangeResponse:
         """Delete one key or a range of keys."""
         request = DeleteRangeRequest(table=self.name, key=key, range_end=range_end, **options)
-        answer: DeleteRangeResponse = self.calls.delete_range(request, timeout=TIMEOUT_S)
-        return answer
+        response: DeleteRangeResponse = self.calls.delete_range(request, timeout=TIMEOUT_S)
+        return response
 
     def txn(
         self,
@@ -73,8 +73,8 @@ class Table:
     ) -> TxnResponse:
         """Run a transaction."""
         request = TxnRequest(table=self.name, compare=compare, success=success, failure=failure)
-        answer: TxnResponse = self.calls.txn(request, timeout=TIMEOUT_S)
-        return answer
+        response: TxnResponse = self.calls.txn(request, timeout=TIMEOUT_S)
+        return response
 
     def holds(self, *compare: Compare) -> bool:
         """Return whether all comparisons hold."""

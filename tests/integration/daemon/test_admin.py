@@ -22,7 +22,7 @@ from regatta.server.net.listener import bind
 from testing.daemon import KV, Daemon, free_port
 from testing.prerequisites import needs_tracing
 from testing.waiting import TIMEOUT_S, wait_until, wait_until_async
-from tests.integration.daemon.scrape import Answer, Metrics, fetch, scrape, time_out_requests
+from tests.integration.daemon.scrape import Metrics, Response, fetch, scrape, time_out_requests
 from tests.integration.daemon.tables import Table
 
 DEFAULT_PORT = 8079
@@ -31,15 +31,15 @@ DEFAULT_PORT = 8079
 @pytest.mark.smoke
 def test_serving_node_is_healthy_and_ready(shared_daemon: Daemon) -> None:
     for path in ("/healthz", "/readyz", "/readyz?verbose=1"):
-        answer = fetch(shared_daemon, path)
-        assert (answer.status, answer.body) == (200, b"")
+        response = fetch(shared_daemon, path)
+        assert (response.status, response.body) == (200, b"")
 
 
 @pytest.mark.long
 def test_index_lists_valid_paths(shared_daemon: Daemon) -> None:
-    answer = fetch(shared_daemon, "/")
-    assert answer.status == 200
-    for line in answer.text.splitlines()[2:]:
+    response = fetch(shared_daemon, "/")
+    assert response.status == 200
+    for line in response.text.splitlines()[2:]:
         assert fetch(shared_daemon, line.split()[0]).status == 200
 
 
@@ -51,10 +51,10 @@ def test_unknown_path_is_not_found(shared_daemon: Daemon, path: str) -> None:
 
 @pytest.mark.long
 def test_only_get_and_head_are_allowed(shared_daemon: Daemon) -> None:
-    answer = fetch(shared_daemon, "/metrics", "POST")
-    assert (answer.status, answer.headers["allow"]) == (405, "GET, HEAD")
-    answer = fetch(shared_daemon, "/metrics", "HEAD")
-    assert (answer.status, answer.body) == (200, b"")
+    response = fetch(shared_daemon, "/metrics", "POST")
+    assert (response.status, response.headers["allow"]) == (405, "GET, HEAD")
+    response = fetch(shared_daemon, "/metrics", "HEAD")
+    assert (response.status, response.body) == (200, b"")
 
 
 @pytest.mark.long
@@ -72,9 +72,9 @@ def test_metrics_are_compressed_only_on_request(shared_daemon: Daemon) -> None:
 
 @pytest.mark.long
 def test_openmetrics_is_served_on_request(shared_daemon: Daemon) -> None:
-    answer = fetch(shared_daemon, "/metrics", Accept="application/openmetrics-text;version=1.0.0")
-    assert answer.headers["content-type"].startswith("application/openmetrics-text")
-    assert answer.text.endswith("# EOF\n")
+    response = fetch(shared_daemon, "/metrics", Accept="application/openmetrics-text;version=1.0.0")
+    assert response.headers["content-type"].startswith("application/openmetrics-text")
+    assert response.text.endswith("# EOF\n")
 
 
 def test_concurrent_scrapes_share_one_result() -> None:
@@ -104,7 +104,7 @@ def test_concurrent_scrapes_share_one_result() -> None:
         first = asyncio.create_task(ask())
         assert await asyncio.to_thread(begun.wait, TIMEOUT_S)
         others = [asyncio.create_task(ask()) for _ in range(20)]
-        await wait_until_async(lambda: len(admin._answering) >= 21)
+        await wait_until_async(lambda: len(admin._responding) >= 21)
         go_on.set()
         assert await first == "1"
         # The first scrape started before these requests arrived, so they share a newer one.
@@ -181,17 +181,17 @@ def test_admin_port_responds_during_startup(daemon: Daemon) -> None:
 
     def is_ready() -> bool:
         try:
-            answer = fetch(daemon, "/readyz")
+            response = fetch(daemon, "/readyz")
         except OSError:
             return False
-        if answer.status == 200:
+        if response.status == 200:
             return True
         health = fetch(daemon, "/healthz")
         assert health.status == 503 or fetch(daemon, "/readyz").status == 200
         assert "regatta_build_info" in fetch(daemon, "/metrics").text
         if not reasons:
             os.kill(tracer_of(daemon.process_id), signal.SIGKILL)
-        reasons.add(answer.text)
+        reasons.add(response.text)
         return False
 
     wait_until(is_ready, lambda: reasons)
@@ -219,8 +219,8 @@ def test_full_disk_makes_node_unready_until_space_is_freed(daemon: Daemon) -> No
             wait_until_traced(daemon.process_id)
             request = PutRequest(table=table.name, key=b"key", value=b"another")
             write = table.calls.put.future(request, timeout=TIMEOUT_S)
-            answer = readiness(daemon, 503)
-            assert answer.body == b"writes are waiting: No space left on device\n"
+            response = readiness(daemon, 503)
+            assert response.body == b"writes are waiting: No space left on device\n"
             assert fetch(daemon, "/healthz").status == 200
             stalled = scrape(daemon)
             assert stalled("regatta_store_stalled", environment="log") == 1.0
@@ -259,7 +259,7 @@ def wait_until_traced(process_id: int) -> None:
     )
 
 
-def readiness(daemon: Daemon, status: int) -> Answer:
+def readiness(daemon: Daemon, status: int) -> Response:
     """Wait until /readyz returns *status*, and return the response."""
     return wait_until(
         lambda: found if (found := fetch(daemon, "/readyz")).status == status else None
@@ -313,9 +313,9 @@ def test_cross_site_requests_are_rejected(stopped_daemon: Daemon) -> None:
         ("Sec-Fetch-Site", "cross-site"),
         ("Host", "evil.example"),
     ):
-        answer = fetch(stopped_daemon, "/metrics", **{name.replace("-", "_"): value})
-        assert answer.status == 403
-        assert name in answer.text
+        response = fetch(stopped_daemon, "/metrics", **{name.replace("-", "_"): value})
+        assert response.status == 403
+        assert name in response.text
     assert fetch(stopped_daemon, "/metrics", Host="localhost:1").status == 200
 
 

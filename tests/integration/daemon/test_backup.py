@@ -74,12 +74,12 @@ def writing(node: Daemon, table: bytes, count: int) -> Iterator[list[tuple[int, 
                 key = b"%06d" % chance.randrange(count)
                 if chance.random() < 0.3:
                     gone = DeleteRangeRequest(table=table, key=key)
-                    answer, value = stub.delete_range(gone, timeout=TIMEOUT_S), b""
+                    response, value = stub.delete_range(gone, timeout=TIMEOUT_S), b""
                 else:
                     value = b"written %d" % len(writes)
                     put = PutRequest(table=table, key=key, value=value)
-                    answer = stub.put(put, timeout=TIMEOUT_S)
-                writes.append((answer.header.revision, key, value))
+                    response = stub.put(put, timeout=TIMEOUT_S)
+                writes.append((response.header.revision, key, value))
 
     thread = threading.Thread(target=write)
     thread.start()

@@ -191,9 +191,9 @@ class Rest(NamedTuple):
 
     def refusal(self, body: bytes, path: str = "/v1/kv/range") -> str:
         """Return the error message of a 400 response."""
-        status, answer = self.send(path, body)
-        assert status == 400, answer
-        fields = json.loads(answer)
+        status, response = self.send(path, body)
+        assert status == 400, response
+        fields = json.loads(response)
         assert fields.pop("reason") in ("INVALID_ARGUMENT", "TXN_TOO_LARGE")
         assert fields.pop("outcome") == "NOT_APPLIED"
         assert fields == {"error": fields["message"], "code": 3, "message": fields["message"]}
@@ -212,8 +212,8 @@ def rest_http1(shared_daemon: Daemon) -> Iterator[Rest]:
 
     def send(path: str, body: bytes) -> tuple[int, bytes]:
         connection.request("POST", path, body)
-        answer = connection.getresponse()
-        return answer.status, answer.read()
+        response = connection.getresponse()
+        return response.status, response.read()
 
     yield Rest(send)
     connection.close()
@@ -226,8 +226,8 @@ def rest(request: pytest.FixtureRequest, rest_http1: Rest, h2: H2) -> Rest:
         return rest_http1
 
     def send(path: str, body: bytes) -> tuple[int, bytes]:
-        headers, answer = h2.ask(path, body, "application/json")
-        return int(headers[":status"]), answer
+        headers, response = h2.ask(path, body, "application/json")
+        return int(headers[":status"]), response
 
     return Rest(send)
 

@@ -37,8 +37,8 @@ def test_admin_port_requires_client_certificate(node: Daemon, authority: Authori
     url = f"https://localhost:{node.rest_port}"
 
     def ask(path: str, context: ssl.SSLContext) -> str:
-        with urlopen(Request(f"{url}{path}"), timeout=TIMEOUT_S, context=context) as answer:
-            return str(answer.read().decode())
+        with urlopen(Request(f"{url}{path}"), timeout=TIMEOUT_S, context=context) as response:
+            return str(response.read().decode())
 
     # Idle connections must not lock out active clients.
     silent = [socket.create_connection(("localhost", node.rest_port)) for _ in range(300)]
@@ -119,8 +119,10 @@ def test_running_nodes_rotate_to_certificates_from_new_ca(tmp_path: Path) -> Non
         node.flags += tuple(node_flags(place))
     with running(nodes):
         put(nodes[0], b"1")
-        with urlopen(f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=TIMEOUT_S) as answer:
-            assert b"\nregatta_peer_certificate_expiry_timestamp_seconds " in answer.read()
+        with urlopen(
+            f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=TIMEOUT_S
+        ) as response:
+            assert b"\nregatta_peer_certificate_expiry_timestamp_seconds " in response.read()
         both = b"".join((ca.directory / "nodes-ca.crt").read_bytes() for ca in (first, second))
         for place in places:
             (place / "nodes-ca.crt").write_bytes(both)
@@ -154,8 +156,8 @@ def test_secrets_are_never_exposed(stopped_daemon: Daemon) -> None:
     with node.channel() as channel:
         status = unary(channel, "regatta.v1.Cluster", "Status", StatusResponse)
         config = str(status(StatusRequest(config=True), timeout=TIMEOUT_S).config)
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
-        metrics = answer.read().decode()
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as response:
+        metrics = response.read().decode()
     processes = [path.read_text() for path in Path("/proc").glob("[0-9]*/cmdline")]
     arguments = "".join(text for text in processes if str(node.directory) in text)
     shown = {"config": config, "metrics": metrics, "log": node.stderr, "arguments": arguments}

@@ -115,11 +115,11 @@ class Pod(Daemon):
         except OSError:
             return False
 
-    def ask(self, method: str, request: Any, answer: Any) -> Any:
+    def ask(self, method: str, request: Any, response: Any) -> Any:
         """Call a unary method and return its response."""
         service, name = method.split("/")
         with self.channel() as channel:
-            return unary(channel, service, name, answer)(request, timeout=TIMEOUT_S)
+            return unary(channel, service, name, response)(request, timeout=TIMEOUT_S)
 
     def tables(self) -> list[str]:
         """Return the names of all tables."""

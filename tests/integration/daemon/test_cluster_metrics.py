@@ -47,5 +47,5 @@ def test_metrics_count_members_snapshots_and_failed_connections(tmp_path: Path) 
 def test_failed_snapshot_chunk_request_is_counted() -> None:
     nothing: Any = SimpleNamespace(handler=SimpleNamespace(by_group={}))
     sender = Sender(nothing, nothing, nothing)
-    asyncio.run(sender.answer(PieceRequest(group=10001).SerializeToString()))
+    asyncio.run(sender.respond(PieceRequest(group=10001).SerializeToString()))
     assert (sender.sent_count, sender.failed_count) == (0, 1)

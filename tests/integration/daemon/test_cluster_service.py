@@ -54,9 +54,9 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Calls]]:
 
 @pytest.mark.long
 def test_standalone_node_is_only_member_of_its_cluster(alone: Calls) -> None:
-    answer = alone("Cluster/MemberList", pb.MemberListRequest())
-    (member,) = answer.members
-    assert (answer.cluster, member.id) == ("default", "1")
+    response = alone("Cluster/MemberList", pb.MemberListRequest())
+    (member,) = response.members
+    assert (response.cluster, member.id) == ("default", "1")
     assert member.clientURLs == [f"https://127.0.0.1:{alone.node.port}"]
     (listed,) = alone("Members/List", pb.ListMembersRequest()).members
     assert (listed.id, listed.role, listed.is_there) == (1, "voter", True)

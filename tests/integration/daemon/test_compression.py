@@ -68,15 +68,15 @@ def test_responses_use_encoding_of_request(h2: H2, table: Table, coding: str) ->
     put = PutRequest(table=table.name, key=coding.encode(), value=SMALL)
     ask("Put", put.SerializeToString())
     single = RangeRequest(table=table.name, key=coding.encode()).SerializeToString()
-    ((flag, answer),) = ask("Range", single)[1]
-    assert (flag, answer.kvs[0].value) == (0, SMALL)
+    ((flag, response),) = ask("Range", single)[1]
+    assert (flag, response.kvs[0].value) == (0, SMALL)
     # A small response (compressed inline), a page (compressed in a thread), and several pages.
     for limit, method in ((10, "Range"), (100, "Range"), (600, "Range"), (0, "IterateRange")):
         request = RangeRequest(table=table.name, key=b"large-", range_end=b"large.", limit=limit)
-        headers, answers = ask(method, request.SerializeToString())
+        headers, responses = ask(method, request.SerializeToString())
         assert headers["grpc-encoding"] == coding
-        assert {flag for flag, _ in answers} == {1}
-        pairs = [pair for _, answer in answers for pair in answer.kvs]
+        assert {flag for flag, _ in responses} == {1}
+        pairs = [pair for _, response in responses for pair in response.kvs]
         assert len(pairs) == (limit or 600)
         assert {pair.value for pair in pairs} == {LARGE}
 

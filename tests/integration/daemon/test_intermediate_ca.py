@@ -125,8 +125,8 @@ def test_peers_accept_exactly_what_the_ca_has_signed(pki: Hierarchy) -> None:
     outsider = presenting(pki.outsider, pki.team)
     outsider.check_hostname = False
     with suppress(ssl.SSLWantReadError):  # in which the node sends its alert
-        (answering := shake_hands(outsider, incoming)[1]).do_handshake()
-    assert isinstance(answering.refusal, ssl.SSLCertVerificationError)
+        (responding := shake_hands(outsider, incoming)[1]).do_handshake()
+    assert isinstance(responding.refusal, ssl.SSLCertVerificationError)
     with pytest.raises(StartError, match="cannot verify"):
         contexts(pki.outsider, pki.team)
 

@@ -177,13 +177,13 @@ def test_delete_in_missing_table_succeeds_and_deletes_nothing(table: Table) -> N
     """Applications clear a table before they fill it for the first time."""
     for _ in range(2):
         for arguments in ((b"key",), (b"key", b"z"), (ZERO, ZERO)):
-            answer = table.delete(*arguments, count=True, prev_kv=True)
-            assert (answer.deleted, list(answer.prev_kvs)) == (0, [])
-        answer = table.txn(success=[op_delete(b"key"), op_range(b"key")])
-        kinds = [one.WhichOneof("response") for one in answer.responses]
-        assert (answer.succeeded, kinds) == (True, ["response_delete_range", "response_range"])
-        answer = table.txn([exists(b"key")], [op_delete(b"key")])
-        assert (answer.succeeded, list(answer.responses)) == (False, [])
+            response = table.delete(*arguments, count=True, prev_kv=True)
+            assert (response.deleted, list(response.prev_kvs)) == (0, [])
+        response = table.txn(success=[op_delete(b"key"), op_range(b"key")])
+        kinds = [one.WhichOneof("response") for one in response.responses]
+        assert (response.succeeded, kinds) == (True, ["response_delete_range", "response_range"])
+        response = table.txn([exists(b"key")], [op_delete(b"key")])
+        assert (response.succeeded, list(response.responses)) == (False, [])
         assert refusal(table.range, b"key") == NO_TABLE
 
 

@@ -301,14 +301,14 @@ class Subject:
 
     def run_grpc(self, method: str, request: Request) -> None:
         """Send a request over gRPC."""
-        answer: Any
+        response: Any
         try:
-            answer = getattr(self.calls, method)(request, timeout=TIMEOUT_S)
+            response = getattr(self.calls, method)(request, timeout=TIMEOUT_S)
             if method == "iterate_range":
-                answer = list(answer)
+                response = list(response)
         except grpc.RpcError as error:
-            answer = (error.code().name, error.details())
-        self.check(request, answer, self.expected(method, request))
+            response = (error.code().name, error.details())
+        self.check(request, response, self.expected(method, request))
 
     def expected(self, method: str, request: Request) -> Any:
         """Return the model's response or responses, or the code and message of its error."""
@@ -318,16 +318,16 @@ class Subject:
         except Refusal as refusal:
             return refusal.args
 
-    def check(self, request: Request, answer: Any, expected: Any) -> None:
+    def check(self, request: Request, response: Any, expected: Any) -> None:
         """Compare a response with the expected one, including headers."""
-        if isinstance(expected, tuple) or isinstance(answer, tuple):
+        if isinstance(expected, tuple) or isinstance(response, tuple):
             self.totals["refusals"] += 1
-            assert answer == expected
+            assert response == expected
             return
         if not isinstance(expected, list):
-            answer, expected = [answer], [expected]
-        assert len(answer) == len(expected)
-        for message, wanted in zip(answer, expected, strict=True):
+            response, expected = [response], [expected]
+        assert len(response) == len(expected)
+        for message, wanted in zip(response, expected, strict=True):
             self.complete_header(request.table, message.header.shard_id, wanted)
             assert message == wanted
 
@@ -386,8 +386,8 @@ class Subject:
         outcomes = [(request, outcome_of(future)) for request, future in futures]
         self.disconnect()
         self.start()
-        for request, answer in outcomes:
-            self.settle(request, answer)
+        for request, response in outcomes:
+            self.settle(request, response)
         self.model.restart()
         for name in self.unknown:
             self.learn(name)
@@ -395,15 +395,15 @@ class Subject:
         for name in names:
             self.check_whole(name)
 
-    def settle(self, request: Request, answer: Any) -> None:
+    def settle(self, request: Request, response: Any) -> None:
         """Apply an in-flight write to the model if the daemon applied it."""
         self.totals["writes in flight"] += 1
         name = request.table
         before = self.model.tables.get(name, Table()).copy()
         expected = self.expected(METHODS[type(request)], request)
-        if answer is not None:
+        if response is not None:
             self.totals["of them acknowledged"] += 1
-            self.check(request, answer, expected)
+            self.check(request, response, expected)
             return
         if name not in self.model.tables:
             return  # a delete does not create a table

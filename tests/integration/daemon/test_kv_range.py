@@ -83,11 +83,11 @@ def filled(calls: KV) -> Table:
 def test_range_returns_selected_keys(
     filled: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
-    answer = filled.range(key, range_end)
-    assert keys_of(answer.kvs) == list(selected)
-    assert [pair.value for pair in answer.kvs] == list(selected)
-    assert answer.count == len(selected)
-    assert not answer.more
+    response = filled.range(key, range_end)
+    assert keys_of(response.kvs) == list(selected)
+    assert [pair.value for pair in response.kvs] == list(selected)
+    assert response.count == len(selected)
+    assert not response.more
 
 
 @selections
@@ -131,8 +131,8 @@ def test_delete_range_with_prev_kv_returns_selected_keys(
     table: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     table.put_all(*KEYS)
-    answer = table.delete(key, range_end, prev_kv=True)
-    assert keys_of(answer.prev_kvs) == list(selected)
+    response = table.delete(key, range_end, prev_kv=True)
+    assert keys_of(response.prev_kvs) == list(selected)
     assert list(table.pairs()) == [left for left in KEYS if left not in selected]
 
 
@@ -191,17 +191,17 @@ def test_tables_are_separate_key_spaces(calls: KV) -> None:
 
 @pytest.mark.parametrize("limit", [1, 2, len(KEYS) - 2, len(KEYS) - 1])
 def test_more_is_set_when_limit_truncates_result(filled: Table, limit: int) -> None:
-    answer = filled.range(ZERO, ZERO, limit=limit)
-    assert keys_of(answer.kvs) == list(KEYS[:limit])
-    assert answer.count == limit
-    assert answer.more
+    response = filled.range(ZERO, ZERO, limit=limit)
+    assert keys_of(response.kvs) == list(KEYS[:limit])
+    assert response.count == limit
+    assert response.more
 
 
 @pytest.mark.parametrize("limit", [0, len(KEYS), len(KEYS) + 1, 2**63 - 1])
 def test_more_is_not_set_when_limit_covers_all_keys(filled: Table, limit: int) -> None:
-    answer = filled.range(ZERO, ZERO, limit=limit)
-    assert keys_of(answer.kvs) == list(KEYS)
-    assert not answer.more
+    response = filled.range(ZERO, ZERO, limit=limit)
+    assert keys_of(response.kvs) == list(KEYS)
+    assert not response.more
 
 
 def test_more_ignores_keys_outside_range(filled: Table) -> None:
@@ -210,37 +210,37 @@ def test_more_ignores_keys_outside_range(filled: Table) -> None:
 
 
 def test_single_key_read_never_sets_more(filled: Table) -> None:
-    answer = filled.range(b"a", limit=1)
-    assert keys_of(answer.kvs) == [b"a"]
-    assert not answer.more
+    response = filled.range(b"a", limit=1)
+    assert keys_of(response.kvs) == [b"a"]
+    assert not response.more
 
 
 def test_keys_only_omits_values(filled: Table) -> None:
-    answer = filled.range(b"a", b"b", keys_only=True)
-    assert keys_of(answer.kvs) == [b"a", b"a\0", b"ab"]
-    assert [pair.value for pair in answer.kvs] == [b""] * 3
-    assert answer.count == 3
+    response = filled.range(b"a", b"b", keys_only=True)
+    assert keys_of(response.kvs) == [b"a", b"a\0", b"ab"]
+    assert [pair.value for pair in response.kvs] == [b""] * 3
+    assert response.count == 3
 
 
 @pytest.mark.parametrize(("key", "range_end", "count"), [(b"a", b"", 1), (ZERO, ZERO, len(KEYS))])
 def test_count_only_returns_only_count(
     filled: Table, key: bytes, range_end: bytes, count: int
 ) -> None:
-    answer = filled.range(key, range_end, count_only=True)
-    assert answer.count == count
-    assert not answer.kvs
-    assert not answer.more
+    response = filled.range(key, range_end, count_only=True)
+    assert response.count == count
+    assert not response.kvs
+    assert not response.more
 
 
 def test_count_only_is_capped_by_the_limit(filled: Table) -> None:
-    answer = filled.range(ZERO, ZERO, count_only=True, limit=4)
-    assert answer.count == 4
-    assert answer.more
+    response = filled.range(ZERO, ZERO, count_only=True, limit=4)
+    assert response.count == 4
+    assert response.more
 
 
 def test_empty_result_has_only_header_and_revision(filled: Table) -> None:
-    for answer in (filled.range(b"missing"), filled.range(b"d", b"e"), filled.range(b"x", b"a")):
-        assert [field.name for field, _ in answer.ListFields()] == ["header", "revision"]
+    for response in (filled.range(b"missing"), filled.range(b"d", b"e"), filled.range(b"x", b"a")):
+        assert [field.name for field, _ in response.ListFields()] == ["header", "revision"]
 
 
 @pytest.mark.parametrize("linearizable", [False, True])
@@ -302,26 +302,26 @@ def fill_page(table: Table, bytes_left: int) -> None:
 def test_page_includes_key_that_stays_one_byte_below_size_limit(table: Table) -> None:
     fill_page(table, bytes_left=100)
     table.put(b"key", bytes(100 - len(b"key") - 1))
-    answer = table.range(ZERO, ZERO)
-    assert keys_of(answer.kvs) == [b"a", b"b", b"key"]
-    assert not answer.more
+    response = table.range(ZERO, ZERO)
+    assert keys_of(response.kvs) == [b"a", b"b", b"key"]
+    assert not response.more
 
 
 def test_page_ends_before_key_that_reaches_size_limit(table: Table) -> None:
     fill_page(table, bytes_left=100)
     table.put(b"key", bytes(100 - len(b"key")))
-    answer = table.range(ZERO, ZERO)
-    assert keys_of(answer.kvs) == [b"a", b"b"]
-    assert answer.count == 2
-    assert answer.more
+    response = table.range(ZERO, ZERO)
+    assert keys_of(response.kvs) == [b"a", b"b"]
+    assert response.count == 2
+    assert response.more
 
 
 def test_page_holds_only_one_maximum_size_value(table: Table) -> None:
     for key in (b"a", b"b"):
         table.put(key, bytes(2 * limits.MIB))
-    answer = table.range(ZERO, ZERO)
-    assert keys_of(answer.kvs) == [b"a"]
-    assert answer.more
+    response = table.range(ZERO, ZERO)
+    assert keys_of(response.kvs) == [b"a"]
+    assert response.more
     assert not table.range(ZERO, ZERO, limit=2, keys_only=True).more
     assert table.range(ZERO, ZERO, count_only=True).count == 2
 
@@ -338,10 +338,10 @@ def test_keys_only_page_is_limited_by_key_sizes(table: Table, read: str) -> None
             table.txn(success=[op_range(ZERO, ZERO, keys_only=True)]).responses[0].response_range
         ),
     }
-    answer = reads[read]()
-    assert keys_of(answer.kvs) == keys[: len(answer.kvs)]
-    assert answer.count == len(answer.kvs) < len(keys)
-    assert answer.more
-    before_last_bytes = encoded_bytes(answer.kvs[:-1])
-    assert before_last_bytes + 1024 < PAGE_BYTES_MAX <= encoded_bytes(answer.kvs) + 1024
+    response = reads[read]()
+    assert keys_of(response.kvs) == keys[: len(response.kvs)]
+    assert response.count == len(response.kvs) < len(keys)
+    assert response.more
+    before_last_bytes = encoded_bytes(response.kvs[:-1])
+    assert before_last_bytes + 1024 < PAGE_BYTES_MAX <= encoded_bytes(response.kvs) + 1024
     assert table.range(ZERO, ZERO, count_only=True).count == len(keys)

@@ -89,7 +89,7 @@ def test_every_read_returns_revisions(table: Table) -> None:
     first = table.put(b"key", b"1").header.revision
     second = table.put(b"key", b"2").header.revision
     expected = (first, second)
-    answers: dict[str, KeyValue] = {
+    pairs: dict[str, KeyValue] = {
         "range of a key": table.range(b"key").kvs[0],
         "range": table.range(ZERO, ZERO).kvs[0],
         "keys of a key": table.range(b"key", keys_only=True).kvs[0],
@@ -100,9 +100,9 @@ def test_every_read_returns_revisions(table: Table) -> None:
     responses = table.txn(
         success=[op_range(b"key"), op_range(ZERO, ZERO, keys_only=True)]
     ).responses
-    answers["range in a transaction"] = responses[0].response_range.kvs[0]
-    answers["keys in a transaction"] = responses[1].response_range.kvs[0]
-    for name, pair in answers.items():
+    pairs["range in a transaction"] = responses[0].response_range.kvs[0]
+    pairs["keys in a transaction"] = responses[1].response_range.kvs[0]
+    for name, pair in pairs.items():
         assert revisions(pair) == expected, name
         assert pair.value == (b"" if "keys" in name else b"2"), name
 
@@ -192,10 +192,10 @@ def singles(keys: bytes) -> list[bytes]:
 @filters
 def test_filters_select_keys(written: Written, distances: dict[str, int], passing: bytes) -> None:
     options = options_of(written, distances)
-    answer = written.table.range(ZERO, ZERO, **options)
-    assert keys_of(answer.kvs) == singles(passing)
-    assert answer.count == len(passing)
-    assert not answer.more
+    response = written.table.range(ZERO, ZERO, **options)
+    assert keys_of(response.kvs) == singles(passing)
+    assert response.count == len(passing)
+    assert not response.more
     (page,) = written.table.pages(ZERO, ZERO, **options)
     assert keys_of(page.kvs) == singles(passing)
     assert not page.more
@@ -217,9 +217,9 @@ def test_filters_apply_before_the_count(
     written: Written, distances: dict[str, int], passing: bytes
 ) -> None:
     options = options_of(written, distances)
-    answer = written.table.range(ZERO, ZERO, count_only=True, **options)
-    assert answer.count == len(passing)
-    assert not answer.kvs
+    response = written.table.range(ZERO, ZERO, count_only=True, **options)
+    assert response.count == len(passing)
+    assert not response.kvs
     keys = written.table.range(ZERO, ZERO, keys_only=True, **options)
     assert keys_of(keys.kvs) == singles(passing)
 
@@ -230,12 +230,12 @@ def test_filters_apply_before_limit_and_more(
 ) -> None:
     options = options_of(written, distances)
     for limit in range(1, len(passing) + 2):
-        for answer in (
+        for response in (
             written.table.range(ZERO, ZERO, limit=limit, **options),
             written.table.range(ZERO, ZERO, limit=limit, count_only=True, **options),
         ):
-            assert answer.count == min(limit, len(passing))
-            assert answer.more is (limit < len(passing))
+            assert response.count == min(limit, len(passing))
+            assert response.more is (limit < len(passing))
 
 
 def test_zero_disables_filter(written: Written) -> None:

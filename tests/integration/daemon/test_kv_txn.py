@@ -115,10 +115,10 @@ def test_all_comparisons_must_hold(compared: Table) -> None:
 
 def test_comparisons_see_the_state_before_the_transaction(table: Table) -> None:
     table.put(b"key", b"before")
-    answer = table.txn(
+    response = table.txn(
         compare=[compares(b"key", EQUAL, b"before")], success=[op_put(b"key", b"after")]
     )
-    assert answer.succeeded
+    assert response.succeeded
     assert table.pairs() == {b"key": b"after"}
 
 
@@ -129,11 +129,11 @@ def test_comparisons_see_the_state_before_the_transaction(table: Table) -> None:
 def test_one_branch_runs_and_response_reports_which(table: Table, holds: bool) -> None:
     table.put(b"key", b"value")
     compare = exists(b"key" if holds else b"missing")
-    answer = table.txn(
+    response = table.txn(
         [compare], success=[op_put(b"yes", b"1")], failure=[op_put(b"no", b"1"), op_delete(b"key")]
     )
-    assert answer.succeeded is holds
-    assert len(answer.responses) == (1 if holds else 2)
+    assert response.succeeded is holds
+    assert len(response.responses) == (1 if holds else 2)
     assert list(table.pairs()) == ([b"key", b"yes"] if holds else [b"no"])
 
 
@@ -142,10 +142,10 @@ def test_selected_branch_may_be_empty(table: Table, holds: bool) -> None:
     first = table.put(b"key", b"value").header.revision
     compare, operations = exists(b"key" if holds else b"missing"), [op_put(b"other")]
     success, failure = ([], operations) if holds else (operations, [])
-    answer = table.txn([compare], success, failure)
-    assert answer.succeeded is holds
-    assert not answer.responses
-    assert answer.header.revision == first + 1  # logged, because the other branch writes
+    response = table.txn([compare], success, failure)
+    assert response.succeeded is holds
+    assert not response.responses
+    assert response.header.revision == first + 1  # logged, because the other branch writes
     assert list(table.pairs()) == [b"key"]
 
 
@@ -243,9 +243,9 @@ def test_deleted_count_is_set_only_on_request(table: Table) -> None:
 
 def test_write_transaction_uses_one_revision(table: Table) -> None:
     first = table.put(b"key").header.revision
-    answer = table.txn(success=[op_put(b"a"), op_put(b"b"), op_delete(b"key")])
-    assert answer.header.revision == first + 1
-    assert answer.header.shard_id == table.range(b"a").header.shard_id
+    response = table.txn(success=[op_put(b"a"), op_put(b"b"), op_delete(b"key")])
+    assert response.header.revision == first + 1
+    assert response.header.shard_id == table.range(b"a").header.shard_id
     assert table.put(b"key").header.revision == first + 2
 
 
@@ -253,28 +253,28 @@ def test_write_transaction_uses_one_revision(table: Table) -> None:
 def test_read_only_transaction_is_not_logged(table: Table, operations: list[RequestOp]) -> None:
     written = table.put(b"key").header
     for compare in ([], [exists(b"key")], [exists(b"missing")]):
-        answer = table.txn(compare, operations, operations)
-        assert answer.succeeded is (compare != [exists(b"missing")])
-        assert len(answer.responses) == len(operations)
-        assert answer.header.revision == 0
-        assert answer.header.shard_id == written.shard_id
+        response = table.txn(compare, operations, operations)
+        assert response.succeeded is (compare != [exists(b"missing")])
+        assert len(response.responses) == len(operations)
+        assert response.header.revision == 0
+        assert response.header.shard_id == written.shard_id
     assert table.put(b"key").header.revision == written.revision + 1
 
 
 def test_write_in_unselected_branch_makes_transaction_a_write(table: Table) -> None:
     first = table.put(b"key").header.revision
-    answer = table.txn([exists(b"key")], success=[op_range(b"key")], failure=[op_put(b"key")])
-    assert answer.header.revision == first + 1
-    assert keys_of(answer.responses[0].response_range.kvs) == [b"key"]
+    response = table.txn([exists(b"key")], success=[op_range(b"key")], failure=[op_put(b"key")])
+    assert response.header.revision == first + 1
+    assert keys_of(response.responses[0].response_range.kvs) == [b"key"]
 
 
 def test_empty_operation_is_skipped_and_counts_as_write(table: Table) -> None:
     first = table.put(b"key").header.revision
-    answer = table.txn(success=[RequestOp()])
-    assert answer.header.revision == first + 1
-    assert not answer.responses
-    answer = table.txn(success=[RequestOp(), op_range(b"key"), RequestOp(), op_put(b"a")])
-    assert [response.WhichOneof("response") for response in answer.responses] == [
+    response = table.txn(success=[RequestOp()])
+    assert response.header.revision == first + 1
+    assert not response.responses
+    response = table.txn(success=[RequestOp(), op_range(b"key"), RequestOp(), op_put(b"a")])
+    assert [result.WhichOneof("response") for result in response.responses] == [
         "response_range",
         "response_put",
     ]
@@ -350,8 +350,8 @@ def test_invalid_comparison_rejects_transaction(
 @pytest.mark.parametrize("size", [1, 1024])
 def test_keys_up_to_maximum_length_are_accepted(table: Table, size: int) -> None:
     key = b"k" * size
-    answer = table.txn(success=[op_put(key, b"value"), op_range(key)])
-    assert keys_of(answer.responses[1].response_range.kvs) == [key]
+    response = table.txn(success=[op_put(key, b"value"), op_range(key)])
+    assert keys_of(response.responses[1].response_range.kvs) == [key]
     assert table.holds(compares(key, EQUAL, b"value"))
 
 

@@ -35,7 +35,7 @@ def test_read_returns_table_header_without_revision(table: Table) -> None:
         *table.pages(ZERO, ZERO),
     ]
     written.ClearField("revision")
-    assert [answer.header for answer in reads] == [written] * len(reads)
+    assert [response.header for response in reads] == [written] * len(reads)
 
 
 def test_each_table_has_its_own_shard_id(calls: KV, table: Table) -> None:
@@ -51,9 +51,9 @@ def test_put_replaces_value(table: Table) -> None:
 
 def test_key_with_empty_value_exists(table: Table) -> None:
     table.put(b"key", b"")
-    answer = table.range(b"key")
-    assert keys_of(answer.kvs) == [b"key"]
-    assert answer.count == 1
+    response = table.range(b"key")
+    assert keys_of(response.kvs) == [b"key"]
+    assert response.count == 1
     assert table.put(b"key", b"1", prev_kv=True).HasField("prev_kv")
 
 
@@ -84,10 +84,10 @@ def test_deleted_count_is_set_only_on_request(table: Table, key: bytes, range_en
         ({"count": True, "prev_kv": True}, selected),
     ]:
         table.put_all(b"a", b"b", b"c")
-        answer = table.delete(key, range_end, **options)
-        assert answer.deleted == deleted, options
-        assert len(answer.prev_kvs) == (selected if "prev_kv" in options else 0), options
-        assert answer.header.revision > 0
+        response = table.delete(key, range_end, **options)
+        assert response.deleted == deleted, options
+        assert len(response.prev_kvs) == (selected if "prev_kv" in options else 0), options
+        assert response.header.revision > 0
 
 
 def test_delete_returns_previous_values_in_prev_kvs(table: Table) -> None:
@@ -100,18 +100,18 @@ def test_delete_returns_previous_values_in_prev_kvs(table: Table) -> None:
 
 def test_delete_of_missing_key_consumes_revision(table: Table) -> None:
     first = table.put(b"key").header.revision
-    answer = table.delete(b"missing", count=True, prev_kv=True)
-    assert answer.header.revision == first + 1
-    assert answer.deleted == 0
-    assert not answer.prev_kvs
+    response = table.delete(b"missing", count=True, prev_kv=True)
+    assert response.header.revision == first + 1
+    assert response.deleted == 0
+    assert not response.prev_kvs
 
 
 def test_prev_kvs_up_to_page_size_are_returned(table: Table) -> None:
     for key in (b"a", b"b"):
         table.put(key, key * (2 * limits.MIB - limits.KIB))
-    answer = table.delete(ZERO, ZERO, prev_kv=True)
-    assert answer.deleted == 2
-    assert [len(pair.value) for pair in answer.prev_kvs] == [2 * limits.MIB - limits.KIB] * 2
+    response = table.delete(ZERO, ZERO, prev_kv=True)
+    assert response.deleted == 2
+    assert [len(pair.value) for pair in response.prev_kvs] == [2 * limits.MIB - limits.KIB] * 2
     assert not table.pairs()
 
 
@@ -202,9 +202,12 @@ def test_restart_changes_only_term_for_clients(stopped_daemon: Daemon) -> None:
     with stopped_daemon.channel() as channel:
         table, emptied = Table(KV(channel), b"kept"), Table(KV(channel), b"emptied")
         after = [table.range(b"a"), table.range(ZERO, ZERO), emptied.range(ZERO, ZERO)]
-        for answer, later in zip(before, after, strict=True):
-            assert later.revision > answer.revision
-            answer.header.raft_term, answer.revision = answer.header.raft_term + 1, later.revision
+        for response, later in zip(before, after, strict=True):
+            assert later.revision > response.revision
+            response.header.raft_term, response.revision = (
+                response.header.raft_term + 1,
+                later.revision,
+            )
         assert after == before
         # The delete and the new term's no-op entry lie between the two puts.
         again = table.put(b"b").header

@@ -49,9 +49,9 @@ def test_many_long_reads_use_few_read_snapshots(filled: Daemon) -> None:
         # Writes and checkpoints continue meanwhile.
         for number in range(20):
             kv.put(PutRequest(table=b"t", key=b"%05d" % number), timeout=TIMEOUT_S)
-        answers = {outcome(call) for call in calls}
-        assert grpc.StatusCode.OK in answers
-        assert answers <= {grpc.StatusCode.OK, grpc.StatusCode.RESOURCE_EXHAUSTED}
+        responses = {outcome(call) for call in calls}
+        assert grpc.StatusCode.OK in responses
+        assert responses <= {grpc.StatusCode.OK, grpc.StatusCode.RESOURCE_EXHAUSTED}
         assert calls[0].result().count == PAIR_COUNT
     metrics = scrape(filled)
     slots = metrics("regatta_store_reader_slots", environment="data")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from regatta.cli.client.health import Answer, as_text, health_of
+from regatta.cli.client.health import Response, as_text, health_of
 from regatta.cli.output import status as status_output
 from regatta.pb.regatta_pb2 import MemberStatus
 from regatta_client import Status, TableStatus
@@ -18,7 +18,9 @@ from tests.integration.daemon.members import is_known
 from tests.integration.daemon.node_calls import put
 
 
-def answer(node: int, applied: int, committed: int, *there: int, problem: str = "") -> Answer:
+def response_of(
+    node: int, applied: int, committed: int, *there: int, problem: str = ""
+) -> Response:
     """Return the status of a node in a cluster of three, with one table and *there* reachable."""
     table = TableStatus(0, 0, "1", 1, committed, applied)
     members = {
@@ -27,28 +29,28 @@ def answer(node: int, applied: int, committed: int, *there: int, problem: str = 
         )
         for other in (1, 2, 3)
     }
-    return Answer(Status(str(node), "0.7.0", {"table": table}, []), members)
+    return Response(Status(str(node), "0.7.0", {"table": table}, []), members)
 
 
 def test_node_is_healthy_if_ready_and_reachable_by_all_others() -> None:
-    late = answer(2, 7, 8, 1, 2, 3, problem="lagging behind other nodes: table table")
-    answers = {1: answer(1, 10, 10, 1, 2), 2: late, 3: answer(3, 9, 9, 1, 2, 3)}
-    one, two, three = (health_of(node, answers, answers[1].members[node]) for node in answers)
+    late = response_of(2, 7, 8, 1, 2, 3, problem="lagging behind other nodes: table table")
+    responses = {1: response_of(1, 10, 10, 1, 2), 2: late, 3: response_of(3, 9, 9, 1, 2, 3)}
+    one, two, three = (health_of(node, responses, responses[1].members[node]) for node in responses)
     assert (one.problems, one.behind, one.reached_by) == ([], 0, [2, 3])
     assert (two.problems, two.behind) == (["lagging behind other nodes: table table"], 3)
     assert (three.problems, three.reached_by) == (["unreachable from node 1"], [2])
 
 
 def test_unresponsive_node_is_unhealthy() -> None:
-    answers = {1: answer(1, 10, 10, 1, 2, 3), 2: Answer(None, {}, "connection refused")}
-    silent = health_of(2, answers, answers[1].members[2])
+    responses = {1: response_of(1, 10, 10, 1, 2, 3), 2: Response(None, {}, "connection refused")}
+    silent = health_of(2, responses, responses[1].members[2])
     assert silent.problems == ["no response: connection refused"]
     assert silent.behind is None
     assert "node 2: no response" in as_text([silent])
 
 
 def test_remedy_for_blocked_topic_names_its_table() -> None:
-    own, remedy = answer(1, 10, 10, 1), "use `regatta tables set-quota`"
+    own, remedy = response_of(1, 10, 10, 1), "use `regatta tables set-quota`"
     own.status.topic_problems = [TopicProblem("topic", "orders", "space", remedy, True)]
     health = health_of(1, {1: own}, own.members[1])
     for text in (as_text([health]), status_output.as_text(own.status)):

@@ -174,9 +174,9 @@ def test_cancelled_call_is_counted_as_canceled(shared_daemon: Daemon, table: Tab
         table.put(b"%02d" % number, bytes(1 << 20))
     before = scrape(shared_daemon)
     request = RangeRequest(table=table.name, key=b"\0", range_end=b"\0")
-    answers = table.calls.iterate_range(request, timeout=TIMEOUT_S)
-    next(answers)
-    answers.cancel()
+    responses = table.calls.iterate_range(request, timeout=TIMEOUT_S)
+    next(responses)
+    responses.cancel()
     wait_until(lambda: "Canceled" in of_calls(before, scrape(shared_daemon), "IterateRange"))
     seen = of_calls(before, scrape(shared_daemon), "IterateRange")
     assert (seen[STARTED], seen["Canceled"]) == (1.0, 1.0)
@@ -198,8 +198,8 @@ def test_rest_requests_are_counted_by_path_and_status_not_as_grpc(shared_daemon:
         try:
             with urllib.request.urlopen(
                 url, body.encode(), timeout=TIMEOUT_S, context=context
-            ) as answer:
-                return int(answer.status)
+            ) as response:
+                return int(response.status)
         except urllib.error.HTTPError as error:
             return error.code
 

@@ -18,7 +18,7 @@ from regatta.server.api.rest import Rest
 from regatta.server.api.rest_routes import KEY_PATH, KEYS_PATH, ROUTES, WATCH, route_name
 from regatta.server.api.timeouts import TimerWheel
 from testing.daemon import Daemon
-from tests.integration.daemon.rest import Answer, send_http1
+from tests.integration.daemon.rest import Response, send_http1
 
 FILE = Path(__file__).parents[3] / "docs/openapi/regatta.json"
 DESCRIPTION: dict[str, Any] = json.loads(FILE.read_text())
@@ -92,9 +92,9 @@ def test_description_is_valid_and_has_every_route() -> None:
 @pytest.mark.long
 def test_description_has_every_method_of_each_path(daemon: Daemon) -> None:
     for path, operations in DESCRIPTION["paths"].items():
-        answer = send_http1(daemon, "PATCH", path.format(table="table", key="key"), {}, b"")
-        assert answer.status == 405
-        assert set(answer.headers["allow"].lower().split(", ")) == set(operations)
+        response = send_http1(daemon, "PATCH", path.format(table="table", key="key"), {}, b"")
+        assert response.status == 405
+        assert set(response.headers["allow"].lower().split(", ")) == set(operations)
 
 
 def strict(node: Any) -> Iterator[dict[str, Any]]:
@@ -126,7 +126,7 @@ def name_of(content: dict[str, Any]) -> str:
     return str(content["content"]["application/json"]["schema"]["$ref"]).rpartition("/")[2]
 
 
-def send(daemon: Daemon, path: str, request: Any) -> Answer:
+def send(daemon: Daemon, path: str, request: Any) -> Response:
     return send_http1(daemon, "POST", path, {}, json.dumps(request).encode())
 
 
@@ -138,18 +138,18 @@ def test_responses_match_description(daemon: Daemon, closed: dict[str, Any], opt
     for path, request in REQUESTS:
         operation = DESCRIPTION["paths"][path]["post"]
         check(closed, name_of(operation["requestBody"]), request)
-        answer = send(daemon, path + options, request)
-        assert answer.status == 200, answer.body
-        check(closed, name_of(operation["responses"]["200"]), answer.json)
+        response = send(daemon, path + options, request)
+        assert response.status == 200, response.body
+        check(closed, name_of(operation["responses"]["200"]), response.json)
 
 
 @pytest.mark.long
 def test_errors_match_description(daemon: Daemon, closed: dict[str, Any]) -> None:
     for path in ROUTES:
-        answer = send(daemon, path, [])
-        assert answer.status == 400
+        response = send(daemon, path, [])
+        assert response.status == 400
         name = DESCRIPTION["paths"][path]["post"]["responses"]["400"]["$ref"].rpartition("/")[2]
-        check(closed, name_of(DESCRIPTION["components"]["responses"][name]), answer.json)
+        check(closed, name_of(DESCRIPTION["components"]["responses"][name]), response.json)
 
 
 @pytest.mark.long
@@ -163,9 +163,11 @@ def test_resource_responses_match_description(daemon: Daemon, closed: dict[str, 
         ("delete", KEY_PATH, "/a"),
     ):
         body = b"value" if method == "put" else b""
-        answer = send_http1(daemon, method.upper(), f"/v1/tables/resources/keys{url}", {}, body)
-        assert answer.status == 200, answer.body
-        check(closed, name_of(DESCRIPTION["paths"][path][method]["responses"]["200"]), answer.json)
+        response = send_http1(daemon, method.upper(), f"/v1/tables/resources/keys{url}", {}, body)
+        assert response.status == 200, response.body
+        check(
+            closed, name_of(DESCRIPTION["paths"][path][method]["responses"]["200"]), response.json
+        )
 
 
 def test_description_names_events_of_watch() -> None:

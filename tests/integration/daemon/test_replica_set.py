@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from regatta.cli.exits import NO_ANSWER
+from regatta.cli.exits import NO_RESPONSE
 from regatta.cluster.replica_set.calls import ReplicaSetClient
 from regatta.config.flags import parse_address
 from regatta.config.settings import ReplicaSet
@@ -71,7 +71,7 @@ def test_empty_node_forms_no_cluster_while_others_are_down(replicas: Replicas) -
     replicas.launch(0)
     replicas.wait_for_problem(0, NO_CLUSTER)
     done = replicas.command("init", 3, "--timeout=4")
-    assert done.returncode == NO_ANSWER
+    assert done.returncode == NO_RESPONSE
     assert "timed out: cannot check for data at 127.0.0.11:" in done.stderr
     assert NO_CLUSTER in replicas.problem(0)
 
@@ -142,10 +142,10 @@ def test_scale_fails_without_quorum_unless_nothing_is_to_be_removed(replicas: Re
     replicas.create(3)
     replicas.kill(0, 1)
     done = replicas.command("scale", 1, "--timeout=6", "--if-running")
-    assert (done.returncode, done.stdout) == (NO_ANSWER, "")
+    assert (done.returncode, done.stdout) == (NO_RESPONSE, "")
     assert replicas.command("scale", 3).returncode == 0
     replicas.kill(2)
-    assert replicas.command("scale", 1, "--timeout=1").returncode == NO_ANSWER
+    assert replicas.command("scale", 1, "--timeout=1").returncode == NO_RESPONSE
     assert "nothing was changed" in replicas.command("scale", 3, "--if-running").stdout
 
 

@@ -119,8 +119,8 @@ def test_curl_grpcurl_and_python_client_connect_with_every_scheme(
             ("--http2" if encrypted else "--http2-prior-knowledge", "2"),
         ):
             more = [version, "-w", "\n%{http_version}", "-d", RANGE]
-            answer, spoken = output("curl", "-sSk", *where, f"{url}range", *more).split("\n")
-            assert (spoken, json.loads(answer)["count"]) == (shown, "1")
+            response, spoken = output("curl", "-sSk", *where, f"{url}range", *more).split("\n")
+            assert (spoken, json.loads(response)["count"]) == (shown, "1")
         if grpcurl := find_grpcurl():
             security = "-insecure" if encrypted else "-plaintext"
             target = f"unix://{path}" if is_unix else place

@@ -43,9 +43,9 @@ def test_number_of_tables_is_limited(tmp_path: Path, certificate: Certificate) -
         for name in others:
             assert refusal_of_new(daemon, [name]) == (0, text.format(4, 4))
         body = json.dumps({"table": "b3RoZXI=", "key": "a2V5"}).encode()
-        answer = send_http1(daemon, "POST", "/v1/kv/put", {}, body)
-        assert answer.status == 429
-        assert "there are 4 tables and --tables.max is 4" in answer.json["message"]
+        response = send_http1(daemon, "POST", "/v1/kv/put", {}, body)
+        assert response.status == 429
+        assert "there are 4 tables and --tables.max is 4" in response.json["message"]
         put_all(daemon, made)
         assert daemon.stop() == 0
         # Above a lowered limit, existing tables work but new ones need a higher limit.

@@ -27,10 +27,10 @@ class Tables:
         self._kv = KV(channel)
 
     def create(self, name: str) -> str:
-        answer: pb.CreateTableResponse = self._create(
+        response: pb.CreateTableResponse = self._create(
             pb.CreateTableRequest(name=name), timeout=TIMEOUT_S
         )
-        return answer.id
+        return response.id
 
     def delete(self, name: str) -> None:
         self._delete(pb.DeleteTableRequest(name=name), timeout=TIMEOUT_S)
@@ -101,8 +101,8 @@ def test_topic_table_cannot_be_deleted(tmp_path: Path, certificate: Certificate)
     flags = "--kafka.topics=orders", "--kafka.brokers=127.0.0.1:1"
     with Daemon(tmp_path, certificate, *flags) as daemon, daemon.channel() as channel:
         tables = Tables(channel)
-        answer = refusal(tables.delete, "orders")
-    assert answer == (grpc.StatusCode.INVALID_ARGUMENT, "table is read-only")
+        response = refusal(tables.delete, "orders")
+    assert response == (grpc.StatusCode.INVALID_ARGUMENT, "table is read-only")
 
 
 def test_put_does_not_create_table_without_auto_create(

@@ -123,11 +123,11 @@ def test_first_read_after_cluster_crash_sees_all_writes(nodes: list[Daemon]) -> 
         node.launch()
     request = RangeRequest(table=TABLE, key=b"key", linearizable=True)
     for node in nodes:
-        wait_until(lambda node=node: answered(node, request), "a response")
-        assert answered(node, request) == b"value"
+        wait_until(lambda node=node: responded(node, request), "a response")
+        assert responded(node, request) == b"value"
 
 
-def answered(node: Daemon, request: RangeRequest) -> bytes:
+def responded(node: Daemon, request: RangeRequest) -> bytes:
     """Return the value of a key that must exist, or b"" if the node is still unavailable."""
     with node.channel() as channel:
         try:

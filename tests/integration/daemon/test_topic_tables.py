@@ -79,7 +79,7 @@ def test_topic_table_rejects_every_kind_of_write(
 
 
 @pytest.mark.parametrize(
-    ("write", "answer"),
+    ("write", "response"),
     [
         (lambda table: table.put(b""), ("INVALID_ARGUMENT", "key must be set")),
         (lambda table: table.delete(b""), ("INVALID_ARGUMENT", "key must be set")),
@@ -90,18 +90,18 @@ def test_topic_table_rejects_every_kind_of_write(
     ],
 )
 def test_read_only_error_comes_after_missing_key_and_before_size_errors(
-    calls: KV, write: Callable[[Table], Any], answer: tuple[str, str]
+    calls: KV, write: Callable[[Table], Any], response: tuple[str, str]
 ) -> None:
-    assert refusal(write, Table(calls, filled)) == answer
+    assert refusal(write, Table(calls, filled)) == response
 
 
 def test_topic_table_supports_every_kind_of_read(calls: KV) -> None:
     table = Table(calls, filled)
     assert table.range(b"key").kvs[0].value == b"value"
     assert len(table.pages(ZERO, ZERO)) == 1
-    answer = table.txn([exists(b"key")], [op_range(b"key")], [op_range(b"other")])
-    assert answer.succeeded
-    assert answer.responses[0].response_range.kvs[0].value == b"value"
+    response = table.txn([exists(b"key")], [op_range(b"key")], [op_range(b"other")])
+    assert response.succeeded
+    assert response.responses[0].response_range.kvs[0].value == b"value"
 
 
 @pytest.mark.parametrize(
@@ -117,10 +117,10 @@ def test_only_exact_topic_names_are_read_only(calls: KV, name: bytes) -> None:
 def test_rest_write_to_topic_table_returns_400(fed: Daemon) -> None:
     client = Client(fed, send_http1)
     for path in (PUT, DELETE):
-        answer = client.post(path, table=filled, key=b"key", value=b"other")
-        assert answer.status == 400
+        response = client.post(path, table=filled, key=b"key", value=b"other")
+        assert response.status == 400
         text = "table is read-only"
-        assert answer.json == {
+        assert response.json == {
             "error": text,
             "code": 3,
             "message": text,

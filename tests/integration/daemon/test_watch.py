@@ -81,8 +81,8 @@ def test_initial_state_is_exact_during_writes(channel: grpc.Channel, table: Tabl
         for number in range(100):
             key = keys[number * 7 % len(keys)]
             value = None if number % 5 == 0 else b"%d" % number
-            answer = table.delete(key) if value is None else table.put(key, value)
-            written.note(answer.header.revision, Change(key, value))
+            response = table.delete(key) if value is None else table.put(key, value)
+            written.note(response.header.revision, Change(key, value))
         done.set()
 
     follower = Follower("a watcher", EVERYTHING, state=True)
@@ -160,8 +160,8 @@ def test_oldest_retained_revision_can_be_watched_in_full(forgetful: Daemon) -> N
             for number in range(30):
                 key = b"%d" % (number // 2)
                 value = None if number % 2 else key * 5000
-                answer = table.delete(key) if value is None else table.put(key, value)
-                written.append((answer.header.revision, key, value))
+                response = table.delete(key) if value is None else table.put(key, value)
+                written.append((response.header.revision, key, value))
             return first_known(channel, table)
 
         def are_told() -> bool:

@@ -98,16 +98,16 @@ def test_progress_reports_lag(channels: list[grpc.Channel], network: Network) ->
         revision = table.put(b"unknown there").header.revision
         written_s = time.monotonic()
         while time.monotonic() < written_s + 3.0:
-            answers = [one.next() for one in (watch, other)]
-            assert not any(answer.changes for answer in answers)
+            responses = [one.next() for one in (watch, other)]
+            assert not any(response.changes for response in responses)
         # The node has been stale for at least this long.
         known_s = time.monotonic() - written_s
-        answers = [one.next() for one in (watch, other)]
-        assert min(answer.lag_ms for answer in answers) >= 1000 * known_s
+        responses = [one.next() for one in (watch, other)]
+        assert min(response.lag_ms for response in responses) >= 1000 * known_s
         network.heal()
         for one in (watch, other):
             assert one.changes(revision) == [(revision, b"unknown there", b"")]
-            while not (answer := one.next()).HasField("lag_ms") or answer.lag_ms > 1000:
+            while not (response := one.next()).HasField("lag_ms") or response.lag_ms > 1000:
                 pass
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.cli import main
-from regatta.cli.exits import DENIED, FAILED, INTERRUPTED, NO_ANSWER, SUCCESS, WRONG_USAGE
+from regatta.cli.exits import DENIED, FAILED, INTERRUPTED, NO_RESPONSE, SUCCESS, WRONG_USAGE
 from regatta.etcd.migration import records
 from regatta.storage import leases
 from testing.authority import Authority
@@ -364,7 +364,7 @@ def test_copy_survives_restart_of_etcd_but_not_its_loss(
 
     fill(source, 20)
     done = migrate_during(etcd.kill_9, "--timeout=2")
-    assert (done.code, keys_of(target)) == (NO_ANSWER, OLD)
+    assert (done.code, keys_of(target)) == (NO_RESPONSE, OLD)
     assert "No keys were changed." in done.err
     etcd.start()
     assert migrate_during(restart).code == SUCCESS
@@ -409,7 +409,7 @@ def test_tls_with_client_certificate(target: Client, user: User, tmp_path: Path)
         etcd.start()
         for incomplete in (command, (*command[:-1], *identity)):
             code, text = failure(user.run(*incomplete))
-            assert code == NO_ANSWER
+            assert code == NO_RESPONSE
             assert text.startswith(f"no connection to etcd at {url}")
         assert user.run(*command, *identity).code == SUCCESS
     finally:

@@ -1,4 +1,4 @@
-"""A commit that the broker never answers delays neither a new client nor the node's shutdown."""
+"""A commit that never gets a response delays neither a new client nor the node's shutdown."""
 
 import asyncio
 import math
@@ -53,7 +53,7 @@ def with_paused_broker(tmp_path, broker, writer, topic, monkeypatch):
     return context
 
 
-def test_consumer_stops_while_its_commit_is_unanswered(with_paused_broker):
+def test_consumer_stops_while_its_commit_gets_no_response(with_paused_broker):
     async def scene():
         async with with_paused_broker() as (_, consumer):
             await asyncio.wait_for(consumer.stop(), TIMEOUT_S)
@@ -61,7 +61,9 @@ def test_consumer_stops_while_its_commit_is_unanswered(with_paused_broker):
     run(scene)
 
 
-def test_client_is_replaced_while_its_commit_is_unanswered(with_paused_broker, topic, monkeypatch):
+def test_client_is_replaced_while_its_commit_gets_no_response(
+    with_paused_broker, topic, monkeypatch
+):
     cluster = MockCluster()
     cluster.produce(topic, numbered(0, 20))
 

@@ -65,9 +65,9 @@ def test_id_is_empty_if_broker_has_no_topic_ids() -> None:
 
 
 def test_rejected_request_has_no_result() -> None:
-    answer: Future[TopicDescription] = Future()
-    answer.set_exception(KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART)))
-    assert result_of(answer, 1.0) is None
+    response: Future[TopicDescription] = Future()
+    response.set_exception(KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART)))
+    assert result_of(response, 1.0) is None
 
 
 def test_unreachable_brokers_yield_empty_descriptions_after_timeout() -> None:

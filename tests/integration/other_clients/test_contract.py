@@ -54,9 +54,9 @@ def by_grpcio(node: Daemon, case: Case) -> tuple[str, str]:
             response_deserializer=GetMessageClass(method.output_type).FromString,
         )
         try:
-            answer = call(request, timeout=TIMEOUT_S, metadata=case.metadata)
+            response = call(request, timeout=TIMEOUT_S, metadata=case.metadata)
             if method.server_streaming:
-                assert next(answer) if is_endless(case) else list(answer)
+                assert next(response) if is_endless(case) else list(response)
         except grpc.RpcError as error:
             info = error_info(error)
             assert info.reason in Reason.__members__, case.what

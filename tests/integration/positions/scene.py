@@ -30,7 +30,7 @@ LIMITS = {
     "connection_unsent_bytes_max": 2 * CHUNK_BYTES,
     "connection_unsent_busy_bytes_max": 2 * CHUNK_BYTES,
     "replacement_changes_max": SMALL_MAX,
-    "answer_idle_s_max": 2 * TIMEOUT_S,  # a paused reader keeps its call on a slow machine
+    "response_idle_s_max": 2 * TIMEOUT_S,  # a paused reader keeps its call on a slow machine
     # These only save time.
     "journal_bytes": 8 * MIB,
     "stop_grace_s": 0.1,

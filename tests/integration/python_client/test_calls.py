@@ -41,7 +41,7 @@ class Joined:
             self.session.receive(moved[1])
         self.events += self.server.events()
 
-    def answer(self, body: bytes, trailers: list = OK, stream: int = 1) -> None:
+    def respond(self, body: bytes, trailers: list = OK, stream: int = 1) -> None:
         self.server.send_response(stream, BEGIN)
         self.server.send_data(stream, body)
         self.server.send_trailers(stream, trailers)
@@ -63,8 +63,8 @@ def test_messages_survive_any_frame_size(size: int, window: int) -> None:
     joined = Joined({4: window})
     call = joined.begin(message)
     assert b"".join(one.data for one in joined.seen(ngh2.DataReceived)) == frame(message)
-    joined.answer(frame(message))
-    assert (call.code, call.answer) == (0, message)
+    joined.respond(frame(message))
+    assert (call.code, call.response) == (0, message)
     assert not joined.session.calls
 
 
@@ -100,9 +100,9 @@ def test_timeout_header_is_rounded_up(timeout_s: float, sent: bytes | None) -> N
 def test_invalid_response_fails_only_its_call(body: bytes, trailers: list, code: str, text: str):
     joined = Joined()
     wrong, right = joined.begin(), joined.begin()
-    joined.answer(body, trailers)
-    joined.answer(frame(b"right"), stream=3)
-    assert (wrong.answer, right.answer) == (None, b"right")
+    joined.respond(body, trailers)
+    joined.respond(frame(b"right"), stream=3)
+    assert (wrong.response, right.response) == (None, b"right")
     assert (told(wrong)[0], text in told(wrong)[1]) == (code, True)
 
 
@@ -182,7 +182,7 @@ def test_undecodable_response_raises_internal(codec) -> None:
             decode(b"\x1a\x05ab")
 
 
-@pytest.mark.parametrize("target", [client.conversations, client.answers])
+@pytest.mark.parametrize("target", [client.conversations, client.responses])
 def test_random_responses_do_not_crash_client(target, tmp_path: Path) -> None:
     with target(tmp_path) as run:
         for seed in range(300):

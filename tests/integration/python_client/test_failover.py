@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from regatta.cli.exits import NO_ANSWER
+from regatta.cli.exits import NO_RESPONSE
 from regatta_client import Client, DeadlineExceeded, Table, Unavailable
 from testing.daemon import Daemon
 from testing.nodes import cluster
@@ -123,7 +123,7 @@ def test_max_age_read_fails_on_possibly_stale_node(nodes: list[Daemon]) -> None:
     for command in ["get", "table", "key"], ["scan", "table", "--count"]:
         asked = nodes[0].asking(*command, "--max-age=10ms", "--timeout=2")
         done = subprocess.run(asked, capture_output=True, text=True, check=False)
-        assert done.returncode == NO_ANSWER
+        assert done.returncode == NO_RESPONSE
         assert "may be missing writes to the table made more than 0.01 s ago" in done.stderr
     asked = nodes[0].asking("get", "table", "key", "--max-age=1h")
     assert subprocess.check_output(asked) == b"value"

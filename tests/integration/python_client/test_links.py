@@ -371,7 +371,7 @@ def test_node_is_reached_although_connecting_exceeds_call_timeout(node: Daemon) 
                 for ends in (near, far), (far, near):
                     threading.Thread(target=pass_on, args=ends, daemon=True).start()
 
-    def is_answered() -> bool:
+    def has_response() -> bool:
         with suppress(DeadlineExceeded):
             return bool(db.members())
         return False
@@ -380,5 +380,5 @@ def test_node_is_reached_although_connecting_exceeds_call_timeout(node: Daemon) 
         threading.Thread(target=accept, daemon=True).start()
         address = f"127.0.0.1:{server.getsockname()[1]}"
         with Client(**options(node, 0.25) | {"address": address}) as db:
-            assert not is_answered()
-            wait_until(is_answered, "a response")
+            assert not has_response()
+            wait_until(has_response, "a response")

@@ -278,8 +278,8 @@ def workers_with(port: int, value: str, path: str = "/") -> set[int]:
     workers = set()
 
     def are_two() -> bool:
-        answers = threads.map(ask, [port] * 8, [path] * 8)
-        workers.update(one["worker"] for one in answers if one.get("a") == value)
+        responses = threads.map(ask, [port] * 8, [path] * 8)
+        workers.update(one["worker"] for one in responses if one.get("a") == value)
         return len(workers) >= 2
 
     with ThreadPoolExecutor(8) as threads:

@@ -113,7 +113,7 @@ class OriginalLeader:
             ("regatta.v1.KV", "Put", unary, self._put, regatta_pb2.PutRequest),
             ("regatta.v1.KV", "Txn", unary, self._compare, regatta_pb2.TxnRequest),
         ):
-            found = kind(handler, request.FromString, lambda answer: answer.SerializeToString())
+            found = kind(handler, request.FromString, lambda response: response.SerializeToString())
             server.add_registered_method_handlers(service, {method: found})
         self.address = f"http://127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
         server.start()
@@ -190,8 +190,8 @@ class OriginalFollower:
         self._channel = stack.enter_context(grpc.secure_channel(address, ca, **options))
         self._metadata = [("authorization", f"Bearer {token}")] if token else []
 
-    def call(self, path: str, request, answer) -> Iterator:
-        call = self._channel.unary_stream(f"/replication.v1.{path}", None, answer.FromString)
+    def call(self, path: str, request, response) -> Iterator:
+        call = self._channel.unary_stream(f"/replication.v1.{path}", None, response.FromString)
         return call(request.SerializeToString(), timeout=TIMEOUT_S, metadata=self._metadata)
 
     def tables(self) -> list[str]:

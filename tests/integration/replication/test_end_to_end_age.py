@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from regatta.cli.exits import NO_ANSWER
+from regatta.cli.exits import NO_RESPONSE
 from regatta_client import AsyncClient, Client, Table, Unavailable, Unimplemented, Update, compiled
 from testing.daemon import Certificate, Daemon
 from testing.waiting import TIMEOUT_S, wait_until
@@ -290,7 +290,7 @@ def user(chain: Chain, tmp_path: Path) -> User:
 def test_commands_bound_the_age_end_to_end(user: User, held_s: float, words: str) -> None:
     assert user.run(*words.split(), "--max-age=1h", "--end-to-end").code == 0
     code, problem = failure(user.run(*words.split(), "--max-age=1", "--end-to-end"))
-    assert code == NO_ANSWER
+    assert code == NO_RESPONSE
     assert problem.startswith(STALE)
     assert problem.endswith("raise --max-age")
     usage = failure(user.run(*words.split(), "--end-to-end"))

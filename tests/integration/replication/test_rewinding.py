@@ -208,7 +208,7 @@ def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, mo
     def described():
         return [(one.is_missing, one.lost_options) for one in split.there.divergence()]
 
-    def answer(_question):
+    def confirm(_question):
         if change == "deletion":
             split.here.tables.delete("table")
         else:
@@ -217,7 +217,7 @@ def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, mo
         return True
 
     monkeypatch.setattr(rewinding, "check_can_confirm", lambda: None)
-    monkeypatch.setattr(rewinding, "is_confirmed", answer)
+    monkeypatch.setattr(rewinding, "is_confirmed", confirm)
     options = argparse.Namespace(
         format="text", tables=[], save=site.directory / "saved", yes=False, dry_run=False
     )

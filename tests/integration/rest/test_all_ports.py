@@ -14,7 +14,7 @@ from regatta.base.limits import MIB
 from regatta_client import Client
 from testing.daemon import Certificate, Daemon, free_port
 from testing.h1peer import parse_responses, request
-from testing.h2peer import Answer, frame, http_headers, request_headers
+from testing.h2peer import Response, frame, http_headers, request_headers
 from testing.half_close import Ending, HalfClosed, Http2Requests
 from testing.hostile_http2 import Endpoint
 from testing.waiting import wait_until
@@ -70,9 +70,9 @@ def over_http2(port: int, ending: Ending, *requests: tuple[str, str, bytes]) -> 
     sent = Http2Requests(
         *((http_headers(verb.encode(), url.encode()), body) for verb, url, body in requests)
     )
-    answers = sent.answers(HalfClosed(port, ending, sent.data).read_all())
-    assert {(one.headers[b":status"], one.closed) for one in answers} == {(b"200", True)}
-    return [bytes(one.body) for one in answers]
+    responses = sent.responses(HalfClosed(port, ending, sent.data).read_all())
+    assert {(one.headers[b":status"], one.closed) for one in responses} == {(b"200", True)}
+    return [bytes(one.body) for one in responses]
 
 
 @pytest.mark.parametrize("ending", TLS_ENDINGS)
@@ -94,14 +94,14 @@ def test_rest_responds_after_half_close(ports: Ports, ending: Ending, ask) -> No
 @pytest.mark.parametrize("port", ["api", "etcd", "replication"])
 def test_grpc_responds_after_half_close(ports: Ports, ending: Ending, port: str) -> None:
     sent = Http2Requests((request_headers(b"/grpc.health.v1.Health/Check"), frame(b"")))
-    (answer,) = sent.answers(HalfClosed(getattr(ports, port), ending, sent.data).read_all())
-    assert (answer.status, answer.messages) == (0, [b"\x08\x01"])
+    (response,) = sent.responses(HalfClosed(getattr(ports, port), ending, sent.data).read_all())
+    assert (response.status, response.messages) == (0, [b"\x08\x01"])
 
 
-def call(port: int, path: str, message: bytes = b"") -> Answer:
+def call(port: int, path: str, message: bytes = b"") -> Response:
     sent = Http2Requests((request_headers(path.encode()), frame(message)))
-    (answer,) = sent.answers(HalfClosed(port, Ending.FIN, sent.data).read_all())
-    return answer
+    (response,) = sent.responses(HalfClosed(port, Ending.FIN, sent.data).read_all())
+    return response
 
 
 @pytest.mark.parametrize(
@@ -116,8 +116,8 @@ def call(port: int, path: str, message: bytes = b"") -> Answer:
 def test_finite_stream_is_complete_after_half_close(
     ports: Ports, port: str, path: str, message: bytes
 ) -> None:
-    answer = call(getattr(ports, port), path, message)
-    assert (answer.status, bool(answer.messages)) == (0, True)
+    response = call(getattr(ports, port), path, message)
+    assert (response.status, bool(response.messages)) == (0, True)
 
 
 @pytest.mark.parametrize(
@@ -130,15 +130,15 @@ def test_finite_stream_is_complete_after_half_close(
     ],
 )
 def test_watch_ends_after_half_close(ports: Ports, port: str, path: str, message: bytes) -> None:
-    answer = call(getattr(ports, port), path, message)
-    assert not answer.closed or answer.status == Code.FAILED_PRECONDITION
+    response = call(getattr(ports, port), path, message)
+    assert not response.closed or response.status == Code.FAILED_PRECONDITION
 
 
 @pytest.mark.parametrize("url", [f"{KEYS}/missing?wait=10m", "/v1/watch?table_text=t&key_text=a"])
 def test_rest_wait_ends_after_half_close(ports: Ports, url: str) -> None:
     sent = Http2Requests((http_headers(b"GET", url.encode()), b""))
-    (answer,) = sent.answers(HalfClosed(ports.api, Ending.FIN, sent.data).read_all())
-    assert HALF_CLOSED in answer.body
+    (response,) = sent.responses(HalfClosed(ports.api, Ending.FIN, sent.data).read_all())
+    assert HALF_CLOSED in response.body
 
 
 @pytest.mark.parametrize("route", ["lock/lock", "election/campaign"])

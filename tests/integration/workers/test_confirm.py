@@ -38,8 +38,8 @@ class Read:
 
 def reads_of(node: Daemon) -> int:
     """Return how many reads a node has served."""
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
-        lines = answer.read().decode().splitlines()
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as response:
+        lines = response.read().decode().splitlines()
     begin = 'grpc_server_started_total{grpc_method="Range"'
     return sum(int(float(line.rpartition(" ")[2])) for line in lines if line.startswith(begin))
 

@@ -172,12 +172,12 @@ def test_stream_reset_is_forwarded(one: Node) -> None:
 def test_forwarded_invalid_request_gets_same_error_as_direct_one(one: Node) -> None:
     connections = one.connections()
     for body in (b"", frame(PUT) + frame(PUT), frame(PUT, flag=1), frame(b"\xff")):
-        answers = [made.ask("/regatta.v1.KV/Put", body) for made in connections.values()]
-        assert answers[0] == answers[1]
-        assert answers[0][0]["grpc-status"] != "0"
+        responses = [made.ask("/regatta.v1.KV/Put", body) for made in connections.values()]
+        assert responses[0] == responses[1]
+        assert responses[0][0]["grpc-status"] != "0"
     for path in ("/v1/kv/put", "/nowhere"):
-        answers = [made.ask(path, b"{", None) for made in connections.values()]
-        assert answers[0] == answers[1]
+        responses = [made.ask(path, b"{", None) for made in connections.values()]
+        assert responses[0] == responses[1]
 
 
 def test_client_may_forward_at_most_as_many_calls_as_remain_free(tmp_path: Path) -> None:

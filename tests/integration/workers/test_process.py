@@ -112,10 +112,10 @@ def test_table_creation_and_reset_are_immediately_visible(node: Node) -> None:
         asked = RangeRequest(table=name, key=b"k").SerializeToString()
         headers, body = reader.ask("/regatta.v1.KV/Range", frame(asked))
         assert headers["grpc-status"] == "0"
-        answer = RangeResponse.FromString(body[5:])
-        assert answer.kvs[0].value == b"%d" % number
-        assert answer.header.raft_term > 0
-        assert answer.header.raft_leader_id == 1
+        response = RangeResponse.FromString(body[5:])
+        assert response.kvs[0].value == b"%d" % number
+        assert response.header.raft_term > 0
+        assert response.header.raft_leader_id == 1
         if number % 10 == 9:
             reset = ResetRequest().SerializeToString()
             path = "/regatta.v1.Maintenance/Reset"
@@ -190,8 +190,8 @@ def test_all_processes_return_identical_responses(node: Node) -> None:
         put(own, b"l%02d" % number, b"v" * 1_500_000)
     for name, (method, message) in REQUESTS.items():
         path = f"/regatta.v1.{method}"
-        answers = [connection.ask(path, frame(message)) for connection in connections.values()]
-        assert all(answer == answers[0] for answer in answers), name
+        responses = [connection.ask(path, frame(message)) for connection in connections.values()]
+        assert all(response == responses[0] for response in responses), name
 
 
 @pytest.mark.parametrize(
@@ -308,14 +308,14 @@ def test_calls_in_flight_finish_during_shutdown(node: Node) -> None:
     os.kill(node.process_id, signal.SIGTERM)
     time.sleep(0.5)
     connection.client.send_data(stream, frame(range_request(b"k")), end_stream=True)
-    answer = b""
-    while b"grpc-status" not in answer and len(answer) < 1_000_000:
+    response = b""
+    while b"grpc-status" not in response and len(response) < 1_000_000:
         if data := connection.client.data_to_send():
             connection.socket.sendall(data)
         received = connection.socket.recv(65536)
         assert received
         connection.client.receive_data(received)
-        answer += received
+        response += received
     connection.socket.close()
     assert node._process is not None
     assert node._process.wait(TIMEOUT_S) == 0

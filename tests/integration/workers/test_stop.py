@@ -86,8 +86,8 @@ def test_all_clients_are_notified_immediately_and_calls_finish(node: Node) -> No
             client.exchange()
         assert client.told.endswith(frame(STATUS(status=STATUS.NOT_SERVING).SerializeToString()))
     for path in ("/healthz", "/readyz"):
-        answer = fetch(node, path)
-        assert (answer.status, answer.body) == (503, b"the node is stopping\n")
+        response = fetch(node, path)
+        assert (response.status, response.body) == (503, b"the node is stopping\n")
     for _ in range(10):
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", node.port))

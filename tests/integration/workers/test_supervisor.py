@@ -39,7 +39,7 @@ def meddle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], N
     return change
 
 
-def all_are_answered(node: Node, count: int) -> None:
+def all_are_served(node: Node, count: int) -> None:
     """Check that every new connection is served, whichever process's socket receives it."""
     for _ in range(count):
         connection = H2(node)
@@ -76,7 +76,7 @@ def test_process_that_fails_to_start_is_abandoned(
 ) -> None:
     meddle(what)
     with Node(tmp_path, certificate, "--api.workers=2") as node:
-        all_are_answered(node, 10)
+        all_are_served(node, 10)
         wait_until(lambda: scrape(node)(STATES, state="given_up") == 2, lambda: node.stderr)
         ready = fetch(node, "/readyz")
         assert ready.status == 200
@@ -85,7 +85,7 @@ def test_process_that_fails_to_start_is_abandoned(
         assert len(again) == 2 * (worker_start_failures_max - 1)
         assert node.stderr.count(f"giving up after {worker_start_failures_max} failed starts") == 2
         assert listening_sockets(node) == 1
-        all_are_answered(node, 30)
+        all_are_served(node, 30)
         assert node.stop() == 0
         node.start()
 
@@ -107,7 +107,7 @@ def test_node_accepts_connections_for_starting_process(
     with Node(tmp_path, certificate, "--api.workers=2") as node:
         assert scrape(node)(STATES, state="starting") == 2
         assert listening_sockets(node) == 3
-        all_are_answered(node, 40)
+        all_are_served(node, 40)
         gate.touch()
         wait_until(lambda: scrape(node)(STATES, state="serving") == 2, lambda: node.stderr)
         assert fetch(node, "/readyz").text == ""
@@ -117,7 +117,7 @@ def test_node_accepts_connections_for_starting_process(
         for pid in node.worker_pids:
             os.kill(pid, signal.SIGKILL)
         wait_until(lambda: scrape(node)(STATES, state="starting") == 2, lambda: node.stderr)
-        all_are_answered(node, 40)
+        all_are_served(node, 40)
 
 
 def test_process_that_starts_on_last_attempt_is_kept(
@@ -149,4 +149,4 @@ def test_hung_process_is_replaced(
         node.wait_for_workers(1, other_than=(still,))
         assert "stopped sending heartbeats and was killed" in node.stderr
         wait_until(lambda: scrape(node)(STATES, state="serving") == 1, lambda: node.stderr)
-        all_are_answered(node, 20)
+        all_are_served(node, 20)

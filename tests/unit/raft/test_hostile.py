@@ -175,8 +175,8 @@ def test_conflict_below_commit_index_returns_commit_index():
     core.step(
         Message(MessageType.APP, sender=2, to=1, term=2, index=0, entries=[Entry(2, 1)], commit=1)
     )
-    answers = core.ready().messages
-    assert [(answer.index, answer.reject) for answer in answers] == [(2, False)]
+    responses = core.ready().messages
+    assert [(response.index, response.reject) for response in responses] == [(2, False)]
     assert core.last_index == 3
 
 

@@ -12,7 +12,7 @@ LEADER, PEER = 1, 2
 begin_index = 5
 
 proposals = st.tuples(st.just("propose"), st.integers(0, 200))
-answers = st.tuples(st.just("answer"), st.integers(0, 30))
+responses = st.tuples(st.just("response"), st.integers(0, 30))
 
 
 class Leader:
@@ -56,7 +56,7 @@ class Leader:
 
 
 @given(
-    st.lists(st.one_of(proposals, answers), max_size=60),
+    st.lists(st.one_of(proposals, responses), max_size=60),
     st.integers(1, 20),
     st.one_of(st.just(0), st.integers(1, 1000)),
 )

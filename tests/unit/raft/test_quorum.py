@@ -36,9 +36,9 @@ def enumerated_result(incoming, outgoing, known):
     """Return the vote result by trying every combination of the missing votes."""
     silent = sorted({*incoming, *outgoing} - known.keys())
     endings = set()
-    for answers in product((False, True), repeat=len(silent)):
-        final = {**known, **dict(zip(silent, answers, strict=True))}
-        granted = {node for node, answer in final.items() if answer}
+    for responses in product((False, True), repeat=len(silent)):
+        final = {**known, **dict(zip(silent, responses, strict=True))}
+        granted = {node for node, response in final.items() if response}
         endings.add(wins(incoming, granted) and wins(outgoing, granted))
     if len(endings) == 2:
         return VoteResult.PENDING

@@ -60,9 +60,9 @@ def test_read_is_not_confirmed_by_earlier_heartbeats():
     replicas.deliver()
     replicas.work(2)
     replicas.work(3)
-    late_answers, replicas.network = replicas.network, []
+    late_responses, replicas.network = replicas.network, []
     leader.read_index(b"late")
-    for message in late_answers:
+    for message in late_responses:
         leader.step(message)
     replicas.work(1)
     assert [state.context for state in replicas.read_states[1]] == [b"early"]
@@ -93,8 +93,8 @@ def test_new_leader_serves_reads_only_after_first_commit():
     assert heartbeats(work(core, storage)) == []
     core.step(Message(MessageType.APP_RESP, sender=2, to=1, term=2, index=2))
     beat = heartbeats(messages_of(core))[0]
-    answer = Message(MessageType.HEARTBEAT_RESP, sender=2, to=1, term=2, context=beat.context)
-    core.step(answer)
+    response = Message(MessageType.HEARTBEAT_RESP, sender=2, to=1, term=2, context=beat.context)
+    core.step(response)
     assert core.ready().read_states == [ReadState(2, b"r")]
 
 
@@ -201,7 +201,7 @@ def leased_group(**settings):
     return replicas, leader
 
 
-def answers_alone(leader):
+def responds_alone(leader):
     """Return whether a leader serves a read without sending any message."""
     leader.ready()
     leader.advance()
@@ -213,7 +213,7 @@ def answers_alone(leader):
 
 def test_leader_with_lease_serves_reads_locally():
     _, leader = leased_group()
-    assert answers_alone(leader)
+    assert responds_alone(leader)
 
 
 def test_lease_ends_before_follower_with_double_clock_rate_can_vote():
@@ -221,8 +221,8 @@ def test_lease_ends_before_follower_with_double_clock_rate_can_vote():
     replicas.cut = {1}
     for ticks in range(LEASE_TICKS + 3):
         # The first tick after the heartbeat may come at once: a follower's count is one ahead.
-        assert answers_alone(leader) == (ticks < LEASE_TICKS)
-        assert 2 * ticks + 1 < ELECTION_TICKS or not answers_alone(leader)
+        assert responds_alone(leader) == (ticks < LEASE_TICKS)
+        assert 2 * ticks + 1 < ELECTION_TICKS or not responds_alone(leader)
         leader.tick()
 
 
@@ -236,9 +236,9 @@ def test_lease_starts_when_heartbeat_is_sent():
     # The last acknowledged heartbeat was sent one tick ago.
     for _ in range(LEASE_TICKS - 2):
         leader.tick()
-    assert answers_alone(leader)
+    assert responds_alone(leader)
     leader.tick()
-    assert not answers_alone(leader)
+    assert not responds_alone(leader)
 
 
 def test_reads_fall_back_to_quorum_after_lease_expires():
@@ -247,7 +247,7 @@ def test_reads_fall_back_to_quorum_after_lease_expires():
     for _ in range(LEASE_TICKS):
         leader.tick()
     replicas.cut = set()
-    assert not answers_alone(leader)
+    assert not responds_alone(leader)
     replicas.tick()
     replicas.settle()
     assert [state.context for state in replicas.read_states[1]] == [b"r"]
@@ -256,7 +256,7 @@ def test_reads_fall_back_to_quorum_after_lease_expires():
 def test_leadership_transfer_forfeits_lease():
     replicas, leader = leased_group()
     leader.transfer_leader(2)
-    assert not answers_alone(leader)
+    assert not responds_alone(leader)
     # Even after the transfer is aborted: MsgTimeoutNow may arrive late, and ignores leases.
     for _ in range(ELECTION_TICKS):
         leader.tick()
@@ -264,7 +264,7 @@ def test_leadership_transfer_forfeits_lease():
             leader.step(Message(MessageType.HEARTBEAT_RESP, sender=node, to=1, term=1))
     assert leader.lead_transferee == 0
     replicas.network = []
-    assert not answers_alone(leader)
+    assert not responds_alone(leader)
 
 
 def test_restarted_follower_honours_earlier_lease():
@@ -292,7 +292,7 @@ def test_peer_without_entry_of_term_does_not_renew_lease():
         context = heartbeats(work(core, storage))[0].context
         core.step(Message(MessageType.HEARTBEAT_RESP, sender=node, to=1, term=1, context=context))
         work(core, storage)
-        assert answers_alone(core) == expected
+        assert responds_alone(core) == expected
 
 
 def test_forget_leader_is_ignored_with_leases():

@@ -7,7 +7,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.cluster.replica.retention import LogBounds
-from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
 from regatta.replication.throttle import Throttle
 from regatta.tables.snapshots.chunks import index_of
 from testing.waiting import wait_until_async
@@ -50,11 +50,11 @@ def test_snapshot_transfer_keeps_its_entries(tmp_path):
             # Only the chunks of a backup have a size that a test can lower.
             request = PieceRequest(group=table.group, table=TABLE, for_backup=True)
             for last_key in (b"0", b"1", b"z", None):
-                answer = PieceAnswer.FromString(
-                    await engine.peers.answer(request.SerializeToString())
+                response = PieceResponse.FromString(
+                    await engine.peers.respond(request.SerializeToString())
                 )
-                assert (bool(answer.piece), answer.is_last) == (True, last_key is None)
-                request.index, request.incarnation = index_of(answer.piece), table.incarnation
+                assert (bool(response.piece), response.is_last) == (True, last_key is None)
+                request.index, request.incarnation = index_of(response.piece), table.incarnation
                 request.last_key = last_key or b""
                 await outrun_log(engine)
 

@@ -97,7 +97,7 @@ def transaction() -> bytes:
         ],
     )
     txn = TxnBytes(request.SerializeToString())
-    txn.bound_answer(4 << 20)
+    txn.limit_response(4 << 20)
     return txn.command(NOW_MS)
 
 

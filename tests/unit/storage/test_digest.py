@@ -130,7 +130,7 @@ def as_of(snapshot: ReadSnapshot | None) -> int:
 
 def test_comparison_gets_snapshot_as_of_its_entry(tmp_path: Path) -> None:
     """Entries that are queued after the comparison are not visible."""
-    asks, answers = comparison(size=7), comparison(index=5, node=1)
+    asks, responses = comparison(size=7), comparison(index=5, node=1)
     puts = [put(b"%d" % number) for number in range(50)]
     with table(tmp_path) as applier:
         comparisons = applier.machine.comparisons
@@ -139,12 +139,12 @@ def test_comparison_gets_snapshot_as_of_its_entry(tmp_path: Path) -> None:
         comparisons.open(wake)
         for _ in range(3):
             first = applier.next_index
-            applier.apply(*puts, asks, *puts, asks, answers, asks, *puts)
+            applier.apply(*puts, asks, *puts, asks, responses, asks, *puts)
             assert os.eventfd_read(wake) == 4
             found = comparisons.take()
             assert [one[:3] for one in found] == [
                 (GROUP, first + behind, command.comparison.SerializeToString())
-                for behind, command in ((50, asks), (101, asks), (102, answers), (103, asks))
+                for behind, command in ((50, asks), (101, asks), (102, responses), (103, asks))
             ]
             assert found.pop(2)[3] is None
             assert [as_of(snapshot) for *_, snapshot in found] == [one[1] for one in found]

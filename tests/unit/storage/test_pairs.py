@@ -56,8 +56,8 @@ def test_range_deletes_match_model(tmp_path: Path, seed: int, rounds: int) -> No
                 # Keys put in the same transaction are deleted too.
                 before = [put(key) for key in gone[:5]]
                 *_, (code, _, result) = applier.apply(*before, delete(start, end, count=True))
-                answer = CommandResult.FromString(result).responses[0].response_delete_range
-                assert (code, answer.deleted) == (0, len(gone))
+                response = CommandResult.FromString(result).responses[0].response_delete_range
+                assert (code, response.deleted) == (0, len(gone))
                 for key in gone:
                     del model[key]
             assert applier.pairs() == model
@@ -74,8 +74,8 @@ def test_range_delete_keeps_pages_of_other_tables(tmp_path: Path) -> None:
         fill_all = Command(type=Command.PUT_BATCH, batch=pairs)
         applier.apply(fill_all, delete(b"\0", b"\0"), fill_all)
         (code, _, result) = applier.apply(delete(b"0", b"\0", count=True))[0]
-        answer = CommandResult.FromString(result).responses[0].response_delete_range
-        assert (code, answer.deleted) == (0, 20_000)
+        response = CommandResult.FromString(result).responses[0].response_delete_range
+        assert (code, response.deleted) == (0, 20_000)
         state = applier.state()
         assert (state.key_count, state.byte_count) == (0, 0)
         assert applier.apply(put(b"after")) == [(0, False, b"")]

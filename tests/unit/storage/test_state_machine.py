@@ -210,9 +210,9 @@ def test_put_returns_previous_value_on_request(applier: Applier) -> None:
 def test_delete_returns_previous_values_on_request(applier: Applier) -> None:
     applier.apply(put(b"a", b"1"), put(b"b", b"2"), put(b"c", b"3"))
     ((_, _, result),) = applier.apply(delete(b"a", b"c", prev_kvs=True))
-    answer = CommandResult.FromString(result).responses[0].response_delete_range
-    assert [(kv.key, kv.value) for kv in answer.prev_kvs] == [(b"a", b"1"), (b"b", b"2")]
-    assert answer.deleted == 2
+    response = CommandResult.FromString(result).responses[0].response_delete_range
+    assert [(kv.key, kv.value) for kv in response.prev_kvs] == [(b"a", b"1"), (b"b", b"2")]
+    assert response.deleted == 2
     assert applier.pairs() == {b"c": b"3"}
 
 
@@ -309,11 +309,11 @@ def test_transaction_returns_response_for_each_operation(applier: Applier) -> No
         )
     )
     assert (code, failed) == (0, False)
-    answers = CommandResult.FromString(result).responses
-    assert answers[0].response_range.kvs[0].value == b"1"
-    assert answers[1].response_put.prev_kv.value == b"1"
-    assert answers[2].response_delete_range.deleted == 1
-    assert [(kv.key, kv.value) for kv in answers[3].response_range.kvs] == [(b"a", b"3")]
+    responses = CommandResult.FromString(result).responses
+    assert responses[0].response_range.kvs[0].value == b"1"
+    assert responses[1].response_put.prev_kv.value == b"1"
+    assert responses[2].response_delete_range.deleted == 1
+    assert [(kv.key, kv.value) for kv in responses[3].response_range.kvs] == [(b"a", b"3")]
     assert_counts_are_true(applier)
 
 

@@ -58,8 +58,8 @@ def applier(tmp_path: Path) -> Iterator[Applier]:
 
 def run(applier: Applier, txn: Txn) -> tuple[int, bool, bytes]:
     """Apply a transaction."""
-    (answer,) = applier.apply(Command(type=Command.TXN, txn=txn))
-    return answer
+    (response,) = applier.apply(Command(type=Command.TXN, txn=txn))
+    return response
 
 
 def test_limits_match_numbers_in_error_messages() -> None:

@@ -142,13 +142,13 @@ async def status_at(nodes: AsyncNodes, table: bytes, affinity: Affinity | None) 
     name = table.decode(errors="backslashreplace")
     # A name that is not UTF-8 can only be found in the list of all tables.
     request = pb.HistoryStatusRequest(name=name if name.encode() == table else "")
-    answer = await nodes.call(
+    response = await nodes.call(
         *(STATUS, request, pb.HistoryStatusResponse),
         is_read=True,
         feature=features.HISTORY,
         affinity=affinity,
     )
-    for found in to_history_status(answer).tables:
+    for found in to_history_status(response).tables:
         if found.name == name:
             return found
     raise NotFound("table not found", reason=Reason.TABLE_NOT_FOUND)

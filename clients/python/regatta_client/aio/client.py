@@ -128,39 +128,39 @@ class AsyncClient:
 
     async def status(self) -> Status:
         """Return the status of one node and of its tables."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Cluster/Status", pb.StatusRequest(), pb.StatusResponse, is_read=True
         )
-        return to_status(answer)
+        return to_status(response)
 
     async def members(self) -> list[Member]:
         """Return all nodes of the cluster."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Cluster/MemberList",
             pb.MemberListRequest(),
             pb.MemberListResponse,
             is_read=True,
         )
-        return [to_member(member) for member in answer.members]
+        return [to_member(member) for member in response.members]
 
     async def replication(self) -> ReplicationStatus:
         """Return a node's replication status: its leader cluster, its lag and its followers."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Replication/Status",
             pb.ReplicationStatusRequest(),
             pb.ReplicationStatusResponse,
             is_read=True,
         )
-        return to_replication(answer)
+        return to_replication(response)
 
     async def history_status(self) -> HistoryStatus:
         """Return the history on one node: that of each table, also of deleted ones."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             *(STATUS, pb.HistoryStatusRequest(), pb.HistoryStatusResponse),
             is_read=True,
             feature=features.HISTORY,
         )
-        return to_history_status(answer)
+        return to_history_status(response)
 
     async def undelete_table(self, name: Text, *, timeout_s: float = math.inf) -> Undeleted:
         """Create a deleted table again, with the keys that it had.
@@ -169,15 +169,15 @@ class AsyncClient:
         """
         table = to_bytes(name, "name")
         known = self._revisions.newest(table)
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/Undelete",
             pb.UndeleteTableRequest(name=table.decode()),
             pb.UndeleteTableResponse,
             feature=features.HISTORY,
             timeout_s=timeout_s,
         )
-        self._revisions.note(table, answer.revision, known)
-        return Undeleted(answer.revision, answer.key_count)
+        self._revisions.note(table, response.revision, known)
+        return Undeleted(response.revision, response.key_count)
 
     async def hold(self, *tables: Text) -> HeldCount:
         """Pause replication of tables in a follower cluster, by default all; return the count."""
@@ -258,13 +258,13 @@ class AsyncClient:
 
         Without *force*, raises FailedPrecondition while the leader cluster is reachable.
         """
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Maintenance/Promote",
             pb.PromoteRequest(force=force),
             pb.PromoteResponse,
             timeout_s=hash_timeout_s,
         )
-        return {table.name: table.revision for table in answer.tables}
+        return {table.name: table.revision for table in response.tables}
 
     async def _hold(self, method: str, request: pb.HoldRequest) -> pb.HoldResponse:
         return await self._nodes.call(
@@ -278,14 +278,14 @@ class AsyncClient:
 
     async def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
         """Return a hash of one table or of all. Nodes with the same data return the same hash."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Maintenance/Hash",
             pb.HashRequest(table=to_bytes(table, "table")),
             pb.HashResponse,
             is_read=True,
             timeout_s=timeout_s,
         )
-        return answer.hash
+        return response.hash
 
     async def backup(
         self,

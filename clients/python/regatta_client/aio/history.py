@@ -136,30 +136,30 @@ class AsyncPast:
             request.to_revision, request.to_time_ms = self._past(to, "to")._moment
         known = self._revisions.newest(self.name)
         try:
-            answer = await self._roll_back(request, timeout_s)
+            response = await self._roll_back(request, timeout_s)
         except InvalidArgument:  # an earlier version requires a revision or a time
             if not last_change:
                 raise
             keys = {"key": key, "prefix": prefix, "start": start, "end": end}
             request.last_change, request.to_revision = False, await before_last_change(self, keys)
-            answer = await self._roll_back(request, timeout_s)
-        revision = answer.header.revision
+            response = await self._roll_back(request, timeout_s)
+        revision = response.header.revision
         self._revisions.note(self.name, revision, known)
         if self._settings.read_your_writes and revision:
             for mirror in self._revisions.mirrors(self.name):
                 await mirror.wait_for_write([chosen], revision)
-        return to_rollback(answer)
+        return to_rollback(response)
 
     async def rollback_progress(self) -> float | None:
         """Return the share of a large rollback that is done; None if this cluster runs none."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             STATUS,
             pb.HistoryStatusRequest(name=self.name.decode(errors="backslashreplace")),
             pb.HistoryStatusResponse,
             is_read=True,
             feature=features.HISTORY,
         )
-        (status,) = answer.tables
+        (status,) = response.tables
         return status.rollback_progress if status.HasField("rollback_progress") else None
 
     async def protect(
@@ -180,12 +180,12 @@ class AsyncPast:
         listed = [to_bytes(one, "keys") for one in keys]
         request = pb.ProtectRequest(table=self.name, keys=listed, dry_run=dry_run)
         request.key, request.range_end = watched_range(key, prefix, start, end)
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             *("/regatta.v1.History/Protect", request, pb.ProtectResponse),
             is_read=True,  # it may be repeated
             feature=features.PROTECTION,
         )
-        return answer.duration_ms / 1000
+        return response.duration_ms / 1000
 
     async def set_retention(self, retention_s: float | None) -> None:
         """Keep the history for that many seconds; 0 switches it off, and None is the default."""
@@ -213,12 +213,12 @@ class AsyncPast:
         request = pb.CompactRequest(name=self.name.decode())
         if before is not None:
             request.revision, request.time_ms = self._past(before, "before")._moment
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             *("/regatta.v1.Tables/Compact", request, pb.CompactResponse),
             feature=features.HISTORY,
             timeout_s=timeout_s,
         )
-        return answer.oldest_revision
+        return response.oldest_revision
 
     async def history_status(self) -> TableHistory:
         """Return the retention, extent and size of the history on one node."""

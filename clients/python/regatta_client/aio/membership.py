@@ -46,12 +46,12 @@ class AsyncMembership:
 
     async def transfer(self, id: int, table: str = "") -> int:
         """Make a node the leader of one table or of all; return how many are transferred."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Members/Transfer",
             pb.TransferRequest(id=id, table=table),
             pb.TransferResponse,
         )
-        return answer.table_count
+        return response.table_count
 
     async def list(self) -> Members:
         """Return all members, and the progress of membership changes across the tables."""
@@ -59,5 +59,5 @@ class AsyncMembership:
 
     async def _change(self, method: str, request: Message, *, is_read: bool = False) -> Members:
         path = f"/regatta.v1.Members/{method}"
-        answer = await self._nodes.call(path, request, pb.MembersResponse, is_read=is_read)
-        return [to_member_status(member) for member in answer.members]
+        response = await self._nodes.call(path, request, pb.MembersResponse, is_read=is_read)
+        return [to_member_status(member) for member in response.members]

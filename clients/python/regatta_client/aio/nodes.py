@@ -18,7 +18,7 @@ from regatta_client.closes import Closes
 from regatta_client.errors import Cancelled, DeadlineExceeded, RegattaError, Unavailable
 from regatta_client.features import END_TO_END_READS, READS_AT, Feature, explained
 from regatta_client.interrupts import Mutex
-from regatta_client.messages import Answer, decode
+from regatta_client.messages import Response, decode
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata, Settings, endless_s
 from regatta_client.tries import Affinity, Node, Tries, avoid_s
@@ -74,7 +74,7 @@ class AsyncNodes:
         self,
         path: str,
         request: Message,
-        answer: type[Answer],
+        response: type[Response],
         *,
         is_read: bool = False,
         is_renewal: bool = False,
@@ -83,7 +83,7 @@ class AsyncNodes:
         needs_revision: bool = False,
         affinity: Affinity | None = None,
         timeout_s: float | None = None,
-    ) -> Answer:
+    ) -> Response:
         """Return a node's response. Raises RegattaError.
 
         *needs* is the call's metadata. The request goes only to a node that supports *feature*.
@@ -100,7 +100,7 @@ class AsyncNodes:
             affinity=affinity,
             timeout_s=timeout_s,
         )
-        return decode(found, answer)
+        return decode(found, response)
 
     async def exchange(
         self,
@@ -163,14 +163,14 @@ class AsyncNodes:
         self,
         path: str,
         request: Message,
-        answer: type[Answer],
+        response: type[Response],
         *,
         needs: Metadata = (),
         feature: Feature | None = None,
         needs_revision: bool = False,
         timeout_s: float,
         is_endless: bool = False,
-    ) -> AsyncIterator[Answer]:
+    ) -> AsyncIterator[Response]:
         """Yield the responses to a streaming read. It is retried only before the first response.
 
         If it *is_endless*, the timeout applies only to the first response.
@@ -188,16 +188,16 @@ class AsyncNodes:
                     call_s, first_s = endless_s, min(first_s, call_s)
                 until_s = clock.monotonic() + first_s
                 call = await self._begin_stream(node, path, encoded, call_s, needs, until_s)
-                found = await take(call, answer, until_s)
+                found = await take(call, response, until_s)
                 # A node may hang between its only page and the end of the call.
                 is_only = is_endless and not getattr(found, "more", True)
-                ahead = await take(call, answer, until_s) if is_only else None
+                ahead = await take(call, response, until_s) if is_only else None
                 has_begun = not needs_revision or getattr(found, "revision", 0) > 0
                 while has_begun and found is not None:
                     yield found
                     if os.getpid() != process_id:
                         raise fork_error()
-                    found, ahead = ahead or await take(call, answer, math.inf), None
+                    found, ahead = ahead or await take(call, response, math.inf), None
                 if has_begun:
                     return
                 failure: RegattaError = READS_AT.missing_at(node.address.url)
@@ -257,15 +257,15 @@ class AsyncNodes:
         self,
         path: str,
         requests: Callable[[], Iterator[Message]],
-        answer: type[Answer],
+        response: type[Response],
         *,
         feature: Feature | None = None,
         timeout_s: float,
-    ) -> Answer:
+    ) -> Response:
         """Send a stream of requests and return the response. Like a write, it is sent only once."""
         channels = self._grpc()
         tries = self._tries(timeout_s, is_read=False)
-        return await channels.upload(tries, path, requests, answer, feature)
+        return await channels.upload(tries, path, requests, response, feature)
 
     async def close(self, *, is_interrupted: bool = False) -> None:
         """Close all connections; a later call reopens them. After Ctrl-C, do not wait."""
@@ -311,10 +311,10 @@ class AsyncNodes:
         return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)
 
 
-async def take(call: "AsyncResponses", answer: type[Answer], until_s: float) -> Answer | None:
+async def take(call: "AsyncResponses", response: type[Response], until_s: float) -> Response | None:
     """Return the next response, or None at the call's end. Raises TimeoutError or RegattaError."""
     found = await call.take(until_s)
-    return None if found is None else decode(found, answer)
+    return None if found is None else decode(found, response)
 
 
 def fork_error() -> RegattaError:

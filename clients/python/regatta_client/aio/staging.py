@@ -112,18 +112,18 @@ class AsyncStaging:
             require_undo=require_undo,
         )
         known = table._revisions.newest(table.name)
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             *(SERVICE + "Commit", request, pb.StagingCommitResponse),
             feature=features.REPLACEMENTS,
             timeout_s=math.inf,
         )
         self._is_open, self._is_ended = dry_run, not dry_run
-        if revision := answer.header.revision:
+        if revision := response.header.revision:
             table._revisions.note(table.name, revision, known)
             if table._settings.read_your_writes:
                 for mirror in table._revisions.mirrors(table.name):
                     await mirror.wait_for_write([(ZERO, ZERO)], revision)
-        return to_replacement(answer)
+        return to_replacement(response)
 
     async def cancel(self) -> None:
         """Discard the staged table. If no node responds, the cluster does so after ten minutes."""
@@ -140,14 +140,14 @@ class AsyncStaging:
         self, operations: bytes, head: pb.StagingWriteRequest, *, is_repeatable: bool
     ) -> None:
         self._is_open = self._is_ended = True  # without these operations, it must not be committed
-        answer = await self._nodes.exchange(
+        response = await self._nodes.exchange(
             SERVICE + "Write",
             operations + head.SerializeToString(),
             is_read=is_repeatable,
             feature=features.REPLACEMENTS,
             timeout_s=write_timeout_s if is_repeatable else math.inf,
         )
-        self._position, self._is_ended = decode(answer, pb.StagingWriteResponse).position, False
+        self._position, self._is_ended = decode(response, pb.StagingWriteResponse).position, False
 
     async def __aenter__(self) -> Self:
         return self

@@ -60,7 +60,7 @@ from regatta_client.operations import (
 )
 from regatta_client.reasons import Outcome, Reason
 from regatta_client.revisions import Revisions
-from regatta_client.settings import Metadata, Settings, answer_bytes_max
+from regatta_client.settings import Metadata, Settings, response_bytes_max
 from regatta_client.snapshot import At, Snapshot, to_snapshot
 from regatta_client.tries import Affinity
 from regatta_client.values import (
@@ -84,8 +84,8 @@ if TYPE_CHECKING:
     from regatta_client.changes import Position
     from regatta_client.mirrored import Listener
 
-Answer = TypeVar(
-    "Answer", "pb.PutResponse", "pb.DeleteRangeResponse", "pb.TxnResponse", "pb.IncrementResponse"
+Response = TypeVar(
+    "Response", "pb.PutResponse", "pb.DeleteRangeResponse", "pb.TxnResponse", "pb.IncrementResponse"
 )
 Default = TypeVar("Default")
 
@@ -95,7 +95,7 @@ LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
 REVISION_FIELD = {READ: 100, TXN: 101}
 PUT = "/regatta.v1.KV/Put"
 # Tells nodes that a transaction that writes may return more than gRPC's default of 4 MiB.
-LARGE_RESPONSES = (("regatta-max-response-bytes", str(answer_bytes_max)),)
+LARGE_RESPONSES = (("regatta-max-response-bytes", str(response_bytes_max)),)
 MISSING = object()  # no default
 page_pairs = 4096
 # Shares of a read's timeout: to wait for a revision, and to check whether it still exists.
@@ -170,10 +170,10 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
         request = codec.encode_get(self.name, key, linearizable)
         if needs or at is not None:
-            answer = await self._read(READ, request, key, needs, at)
+            response = await self._read(READ, request, key, needs, at)
         else:  # fast path for the most frequent request
-            answer = await self._nodes.exchange(READ, request, is_read=True)
-        return codec.decode_pair(answer) or default
+            response = await self._nodes.exchange(READ, request, is_read=True)
+        return codec.decode_pair(response) or default
 
     async def get_many(
         self,
@@ -204,8 +204,8 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
 
     async def exists(self, key: Text, *, at: At | None = None) -> bool:
         """Return whether a key exists."""
-        answer = await self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True), at)
-        return answer.count > 0
+        response = await self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True), at)
+        return response.count > 0
 
     async def count(
         self,
@@ -369,12 +369,12 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         )
         affinity = None if at is None else Affinity()
         while True:
-            answer = await self._range(request, at, affinity=affinity)
-            for pair in answer.kvs:
+            response = await self._range(request, at, affinity=affinity)
+            for pair in response.kvs:
                 yield to_pair(pair)
-            if not answer.more or (start := behind(answer.kvs[-1].key)) == ZERO:
+            if not response.more or (start := behind(response.kvs[-1].key)) == ZERO:
                 return
-            request.key, at = start, None if at is None else answer.revision
+            request.key, at = start, None if at is None else response.revision
 
     async def _fresh_node(self, key: bytes) -> Affinity:
         affinity = Affinity()
@@ -395,10 +395,10 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
     ) -> pb.RangeResponse:
         request.table = self.name
         request.linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
-        answer = await self._read(
+        response = await self._read(
             READ, request.SerializeToString(), request.key, needs, at, affinity
         )
-        return decode(answer, pb.RangeResponse)
+        return decode(response, pb.RangeResponse)
 
     async def _read(
         self,
@@ -416,9 +416,11 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         while True:
             moment = snapshot._moment
             dated = request + moment.encode(REVISION_FIELD[path])
-            answer = await self._read_fresh(path, dated, key, needs, affinity, needs_revision=True)
-            if snapshot._settle(moment.revision, compiled.codec.decode_revision(answer)):
-                return answer
+            response = await self._read_fresh(
+                path, dated, key, needs, affinity, needs_revision=True
+            )
+            if snapshot._settle(moment.revision, compiled.codec.decode_revision(response)):
+                return response
 
     async def _read_fresh(
         self,
@@ -534,8 +536,8 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         )
         if ttl_s is not None or keep_ttl:
             return await self._put_with_ttl(request)
-        answer = await self._write(PUT, request, pb.PutResponse)
-        return Written(answer.header.revision, previous_of(answer))
+        response = await self._write(PUT, request, pb.PutResponse)
+        return Written(response.header.revision, previous_of(response))
 
     async def _put_with_ttl(self, request: pb.PutRequest) -> Written:
         """Store a key with a TTL, in a transaction if possible: a Put cannot have a guard."""
@@ -550,8 +552,8 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         feature = features.KEEP_TTL if put.keep_ttl else features.TTL
         if (done := await self._write_guarded(txn, put.key, feature)) is not None:
             return Written(done.header.revision, to_result(done.responses[0]).pair)
-        answer = await self._write(PUT, request, pb.PutResponse, feature=feature)
-        return Written(answer.header.revision, previous_of(answer))
+        response = await self._write(PUT, request, pb.PutResponse, feature=feature)
+        return Written(response.header.revision, previous_of(response))
 
     async def put_many(self, pairs: Pairs) -> int:
         """Store several keys atomically, and return the revision, or 0 if *pairs* is empty.
@@ -622,14 +624,14 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         feature = None
         if add_ttl and request.ttl_ms:
             request.ttl_ms, request.add_ttl_ms, feature = 0, request.ttl_ms, features.ADDED_TTL
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             *("/regatta.v1.KV/Touch", request, pb.TouchResponse),
             is_renewal=not add_ttl,  # a late duplicate could add a TTL to the key's next value
             feature=feature,
             timeout_s=timeout_s,
         )
-        self._note_step(answer.header.revision)
-        return answer.touched
+        self._note_step(response.header.revision)
+        return response.touched
 
     async def increment(self, key: Text, by: int = 1, *, ttl_s: float | None = None) -> int:
         """Add to a counter, and return its new value. A missing key counts as 0.
@@ -683,8 +685,8 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
 
     async def delete_many(self, keys: Iterable[Text]) -> int:
         """Delete keys atomically, and return how many existed."""
-        answer = await self._write_many([(key, None) for key in to_keys(keys)])
-        return sum(one.response_delete_range.deleted for one in answer.responses)
+        response = await self._write_many([(key, None) for key in to_keys(keys)])
+        return sum(one.response_delete_range.deleted for one in response.responses)
 
     async def _remove(self, key: Text) -> None:
         if not await self.delete(key):
@@ -705,10 +707,10 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
 
     async def _delete(self, key: bytes, range_end: bytes, timeout_s: float) -> int:
         request = pb.DeleteRangeRequest(table=self.name, key=key, range_end=range_end, count=True)
-        answer = await self._write(
+        response = await self._write(
             "/regatta.v1.KV/DeleteRange", request, pb.DeleteRangeResponse, timeout_s=timeout_s
         )
-        return answer.deleted
+        return response.deleted
 
     async def txn(
         self,
@@ -732,28 +734,28 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         operations = [*request.success, *request.failure]
         is_read = all(one.HasField("request_range") for one in operations)
         if at is None:
-            answer = await self._txn(request, is_read=is_read)
+            response = await self._txn(request, is_read=is_read)
         elif is_read:
-            answer = await self._txn_at(request, to_snapshot(at, self.name))
+            response = await self._txn_at(request, to_snapshot(at, self.name))
         else:
             raise ValueError("at: the transaction must have only Get and Scan operations")
-        results = [to_result(response) for response in answer.responses]
-        return TxnResult(answer.succeeded, results, answer.header.revision)
+        results = [to_result(result) for result in response.responses]
+        return TxnResult(response.succeeded, results, response.header.revision)
 
     async def _txn_at(self, request: pb.TxnRequest, snapshot: Snapshot) -> pb.TxnResponse:
         """Run a read-only transaction at a node that reads the snapshot's revision."""
         is_guarded = features.compares_revisions(request)
         while True:
             request.revision, request.time_ms = snapshot._moment
-            answer = await self._nodes.call(
+            response = await self._nodes.call(
                 *(TXN, request, pb.TxnResponse),
                 is_read=True,
                 needs=LARGE_RESPONSES,
                 feature=features.guarded(features.REVISIONS) if is_guarded else None,
                 needs_revision=True,
             )
-            if snapshot._settle(request.revision, answer.revision):
-                return answer
+            if snapshot._settle(request.revision, response.revision):
+                return response
 
     async def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse:
         """Run a transaction at a node that supports all its fields."""
@@ -765,8 +767,8 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         elif put and feature:
             # Prefer a compared key for the guard: the caller has permission to read it.
             key = request.compare[0].key if request.compare else put.key
-            if (answer := await self._write_guarded(request, key, feature)) is not None:
-                return answer
+            if (response := await self._write_guarded(request, key, feature)) is not None:
+                return response
         return await self._write(
             TXN, request, pb.TxnResponse, is_read=is_read, needs=LARGE_RESPONSES, feature=feature
         )
@@ -806,20 +808,20 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
         self,
         path: str,
         request: Message,
-        answer: type[Answer],
+        response: type[Response],
         *,
         is_read: bool = False,
         needs: Metadata = (),
         feature: Feature | None = None,
         timeout_s: float | None = None,
-    ) -> Answer:
+    ) -> Response:
         known = self.revision
         if self._change_id and isinstance(request, pb.TxnRequest | pb.DeleteRangeRequest):
             request.change_id = self._change_id
         found = await self._nodes.call(
             path,
             request,
-            answer,
+            response,
             is_read=is_read,
             needs=needs,
             feature=feature,

@@ -18,12 +18,12 @@ class AsyncTables:
 
     async def create(self, name: str | bytes) -> str:
         """Create an empty table, and return its ID. Raises InvalidArgument if it exists."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/Create",
             pb.CreateTableRequest(name=to_text(name)),
             pb.CreateTableResponse,
         )
-        return answer.id
+        return response.id
 
     async def delete(self, name: str | bytes) -> bool:
         """Delete a table with all its keys. Raises InvalidArgument if it does not exist.
@@ -39,12 +39,12 @@ class AsyncTables:
 
     async def raise_revision(self, name: str | bytes, above: int) -> int:
         """Make a table's revisions continue above a number, and return its revision."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/RaiseRevision",
             pb.RaiseRevisionRequest(name=to_text(name), above=above),
             pb.RaiseRevisionResponse,
         )
-        return answer.revision
+        return response.revision
 
     async def set_quota(
         self, name: str | bytes, *, max_bytes: int | None = None, max_keys: int | None = None
@@ -54,19 +54,19 @@ class AsyncTables:
             if limit is not None and limit < 0:
                 raise ValueError(f"{argument}: must not be negative")
         request = pb.SetQuotaRequest(name=to_text(name), max_bytes=max_bytes, max_keys=max_keys)
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/SetQuota", request, pb.SetQuotaResponse, feature=features.QUOTAS
         )
-        return to_quota(answer.quota)
+        return to_quota(response.quota)
 
     async def quotas(self, name: str | bytes = "") -> builtins.list[Quota]:
         """Return the quota of one table, or those of all tables that have one."""
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             *("/regatta.v1.Tables/Quotas", pb.QuotasRequest(name=to_text(name)), pb.QuotasResponse),
             is_read=True,
             feature=features.QUOTAS,
         )
-        return [to_quota(one) for one in answer.quotas]
+        return [to_quota(one) for one in response.quotas]
 
     async def refill(
         self, name: str | bytes, *, force: bool = False, timeout_s: float = math.inf
@@ -76,14 +76,14 @@ class AsyncTables:
         Keys that the topic no longer has are lost. Without *force*, it raises FailedPrecondition
         if records are skipped, and most keys are lost. The refill continues after a timeout.
         """
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/Refill",
             pb.RefillTableRequest(name=to_text(name), force=force),
             pb.RefillTableResponse,
             feature=features.REFILLS,
             timeout_s=timeout_s,
         )
-        return Refilled(answer.previous_key_count, answer.key_count, answer.skipped_count)
+        return Refilled(response.previous_key_count, response.key_count, response.skipped_count)
 
     async def sizes(self) -> dict[str, TableSize]:
         """Return the sizes of the tables that the caller may read completely, by name.
@@ -91,12 +91,12 @@ class AsyncTables:
         The result is empty if the node is older than version 0.9.
         """
         request = pb.ListTablesRequest(with_sizes=True)
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/List", request, pb.ListTablesResponse, is_read=True
         )
         return {
             one.name: TableSize(one.size.keys, one.size.logical_bytes, one.size.stored_bytes)
-            for one in answer.tables
+            for one in response.tables
             if one.HasField("size")
         }
 
@@ -106,10 +106,10 @@ class AsyncTables:
         With *hidden*, return the new tables that are still being filled instead.
         """
         request = pb.ListTablesRequest(with_hidden=hidden)
-        answer = await self._nodes.call(
+        response = await self._nodes.call(
             "/regatta.v1.Tables/List", request, pb.ListTablesResponse, is_read=True
         )
-        tables = answer.hidden if hidden else answer.tables
+        tables = response.hidden if hidden else response.tables
         return [TableInfo(table.name, table.id) for table in tables]
 
 

@@ -143,13 +143,13 @@ def status_at(nodes: Nodes, table: bytes, affinity: Affinity | None) -> TableHis
     name = table.decode(errors="backslashreplace")
     # A name that is not UTF-8 can only be found in the list of all tables.
     request = pb.HistoryStatusRequest(name=name if name.encode() == table else "")
-    answer = nodes.call(
+    response = nodes.call(
         *(STATUS, request, pb.HistoryStatusResponse),
         is_read=True,
         feature=features.HISTORY,
         affinity=affinity,
     )
-    for found in to_history_status(answer).tables:
+    for found in to_history_status(response).tables:
         if found.name == name:
             return found
     raise NotFound("table not found", reason=Reason.TABLE_NOT_FOUND)

@@ -24,7 +24,7 @@ from regatta_client.green import (
     uses_gevent,
 )
 from regatta_client.interrupts import Mutex
-from regatta_client.messages import Answer
+from regatta_client.messages import Response
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata, Settings
 from regatta_client.streams import GrpcResponses, GrpcStream
@@ -97,9 +97,9 @@ class Channels:
         tries: Tries,
         path: str,
         requests: Callable[[], Iterator[Message]],
-        answer: type[Answer],
+        response: type[Response],
         feature: Feature | None,
-    ) -> Answer:
+    ) -> Response:
         """Send a stream of requests and return the response. Like a write, it is sent only once."""
         close_count = self._closes.count
         while True:
@@ -108,10 +108,10 @@ class Channels:
             connection = self._connection(tries.node)
             if connection.is_green:
                 check_upload()
-            method = connection.method("stream_unary", path, answer)
+            method = connection.method("stream_unary", path, response)
             try:
                 with connection.waiting():
-                    found: Answer = method(
+                    found: Response = method(
                         requests(), timeout=tries.left_s(), metadata=self._metadata
                     )
                 return found

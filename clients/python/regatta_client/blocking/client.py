@@ -129,39 +129,39 @@ class Client:
 
     def status(self) -> Status:
         """Return the status of one node and of its tables."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Cluster/Status", pb.StatusRequest(), pb.StatusResponse, is_read=True
         )
-        return to_status(answer)
+        return to_status(response)
 
     def members(self) -> list[Member]:
         """Return all nodes of the cluster."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Cluster/MemberList",
             pb.MemberListRequest(),
             pb.MemberListResponse,
             is_read=True,
         )
-        return [to_member(member) for member in answer.members]
+        return [to_member(member) for member in response.members]
 
     def replication(self) -> ReplicationStatus:
         """Return a node's replication status: its leader cluster, its lag and its followers."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Replication/Status",
             pb.ReplicationStatusRequest(),
             pb.ReplicationStatusResponse,
             is_read=True,
         )
-        return to_replication(answer)
+        return to_replication(response)
 
     def history_status(self) -> HistoryStatus:
         """Return the history on one node: that of each table, also of deleted ones."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             *(STATUS, pb.HistoryStatusRequest(), pb.HistoryStatusResponse),
             is_read=True,
             feature=features.HISTORY,
         )
-        return to_history_status(answer)
+        return to_history_status(response)
 
     def undelete_table(self, name: Text, *, timeout_s: float = math.inf) -> Undeleted:
         """Create a deleted table again, with the keys that it had.
@@ -170,15 +170,15 @@ class Client:
         """
         table = to_bytes(name, "name")
         known = self._revisions.newest(table)
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Tables/Undelete",
             pb.UndeleteTableRequest(name=table.decode()),
             pb.UndeleteTableResponse,
             feature=features.HISTORY,
             timeout_s=timeout_s,
         )
-        self._revisions.note(table, answer.revision, known)
-        return Undeleted(answer.revision, answer.key_count)
+        self._revisions.note(table, response.revision, known)
+        return Undeleted(response.revision, response.key_count)
 
     def hold(self, *tables: Text) -> HeldCount:
         """Pause replication of tables in a follower cluster, by default all; return the count."""
@@ -259,13 +259,13 @@ class Client:
 
         Without *force*, raises FailedPrecondition while the leader cluster is reachable.
         """
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Maintenance/Promote",
             pb.PromoteRequest(force=force),
             pb.PromoteResponse,
             timeout_s=hash_timeout_s,
         )
-        return {table.name: table.revision for table in answer.tables}
+        return {table.name: table.revision for table in response.tables}
 
     def _hold(self, method: str, request: pb.HoldRequest) -> pb.HoldResponse:
         return self._nodes.call(
@@ -279,14 +279,14 @@ class Client:
 
     def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
         """Return a hash of one table or of all. Nodes with the same data return the same hash."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Maintenance/Hash",
             pb.HashRequest(table=to_bytes(table, "table")),
             pb.HashResponse,
             is_read=True,
             timeout_s=timeout_s,
         )
-        return answer.hash
+        return response.hash
 
     def backup(
         self,

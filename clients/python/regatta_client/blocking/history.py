@@ -137,30 +137,30 @@ class Past:
             request.to_revision, request.to_time_ms = self._past(to, "to")._moment
         known = self._revisions.newest(self.name)
         try:
-            answer = self._roll_back(request, timeout_s)
+            response = self._roll_back(request, timeout_s)
         except InvalidArgument:  # an earlier version requires a revision or a time
             if not last_change:
                 raise
             keys = {"key": key, "prefix": prefix, "start": start, "end": end}
             request.last_change, request.to_revision = False, before_last_change(self, keys)
-            answer = self._roll_back(request, timeout_s)
-        revision = answer.header.revision
+            response = self._roll_back(request, timeout_s)
+        revision = response.header.revision
         self._revisions.note(self.name, revision, known)
         if self._settings.read_your_writes and revision:
             for mirror in self._revisions.mirrors(self.name):
                 mirror.wait_for_write([chosen], revision)
-        return to_rollback(answer)
+        return to_rollback(response)
 
     def rollback_progress(self) -> float | None:
         """Return the share of a large rollback that is done; None if this cluster runs none."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             STATUS,
             pb.HistoryStatusRequest(name=self.name.decode(errors="backslashreplace")),
             pb.HistoryStatusResponse,
             is_read=True,
             feature=features.HISTORY,
         )
-        (status,) = answer.tables
+        (status,) = response.tables
         return status.rollback_progress if status.HasField("rollback_progress") else None
 
     def protect(
@@ -181,12 +181,12 @@ class Past:
         listed = [to_bytes(one, "keys") for one in keys]
         request = pb.ProtectRequest(table=self.name, keys=listed, dry_run=dry_run)
         request.key, request.range_end = watched_range(key, prefix, start, end)
-        answer = self._nodes.call(
+        response = self._nodes.call(
             *("/regatta.v1.History/Protect", request, pb.ProtectResponse),
             is_read=True,  # it may be repeated
             feature=features.PROTECTION,
         )
-        return answer.duration_ms / 1000
+        return response.duration_ms / 1000
 
     def set_retention(self, retention_s: float | None) -> None:
         """Keep the history for that many seconds; 0 switches it off, and None is the default."""
@@ -212,12 +212,12 @@ class Past:
         request = pb.CompactRequest(name=self.name.decode())
         if before is not None:
             request.revision, request.time_ms = self._past(before, "before")._moment
-        answer = self._nodes.call(
+        response = self._nodes.call(
             *("/regatta.v1.Tables/Compact", request, pb.CompactResponse),
             feature=features.HISTORY,
             timeout_s=timeout_s,
         )
-        return answer.oldest_revision
+        return response.oldest_revision
 
     def history_status(self) -> TableHistory:
         """Return the retention, extent and size of the history on one node."""

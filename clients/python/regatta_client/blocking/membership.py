@@ -45,12 +45,12 @@ class Membership:
 
     def transfer(self, id: int, table: str = "") -> int:
         """Make a node the leader of one table or of all; return how many are transferred."""
-        answer = self._nodes.call(
+        response = self._nodes.call(
             "/regatta.v1.Members/Transfer",
             pb.TransferRequest(id=id, table=table),
             pb.TransferResponse,
         )
-        return answer.table_count
+        return response.table_count
 
     def list(self) -> Members:
         """Return all members, and the progress of membership changes across the tables."""
@@ -58,5 +58,5 @@ class Membership:
 
     def _change(self, method: str, request: Message, *, is_read: bool = False) -> Members:
         path = f"/regatta.v1.Members/{method}"
-        answer = self._nodes.call(path, request, pb.MembersResponse, is_read=is_read)
-        return [to_member_status(member) for member in answer.members]
+        response = self._nodes.call(path, request, pb.MembersResponse, is_read=is_read)
+        return [to_member_status(member) for member in response.members]

@@ -78,21 +78,21 @@ class Restore:
         check_restorable(self._source, point.table, point.files)
         with about(name):
             try:
-                answer = self._insist(name, point)
+                response = self._insist(name, point)
             except RegattaError as error:  # earlier requests create tables, and stage their keys
                 after_other_writes(error)
                 raise
-        if answer.index < raised_revision_min:
+        if response.index < raised_revision_min:
             self._listener.note(
                 f"{name}: revisions and lock tokens may be lower than before the backup, "
                 "since a node is older than version 0.8: upgrade all nodes, and restore it again"
             )
-        if point.options != NO_OPTIONS and not answer.supports_options:
+        if point.options != NO_OPTIONS and not response.supports_options:
             self._listener.note(
                 f"{name}: the retention and the quotas in the backup were not restored, "
                 "since a node is older than version 0.9: set them with `regatta tables`"
             )
-        done = CopiedTable(name, answer.key_count, answer.index)
+        done = CopiedTable(name, response.key_count, response.index)
         self._listener.finished(done)
         return done
 

@@ -60,7 +60,7 @@ from regatta_client.operations import (
 )
 from regatta_client.reasons import Outcome, Reason
 from regatta_client.revisions import Revisions
-from regatta_client.settings import Metadata, Settings, answer_bytes_max
+from regatta_client.settings import Metadata, Settings, response_bytes_max
 from regatta_client.snapshot import At, Snapshot, to_snapshot
 from regatta_client.tries import Affinity
 from regatta_client.values import (
@@ -84,8 +84,8 @@ if TYPE_CHECKING:
     from regatta_client.changes import Position
     from regatta_client.mirrored import Listener
 
-Answer = TypeVar(
-    "Answer", "pb.PutResponse", "pb.DeleteRangeResponse", "pb.TxnResponse", "pb.IncrementResponse"
+Response = TypeVar(
+    "Response", "pb.PutResponse", "pb.DeleteRangeResponse", "pb.TxnResponse", "pb.IncrementResponse"
 )
 Default = TypeVar("Default")
 
@@ -95,7 +95,7 @@ LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
 REVISION_FIELD = {READ: 100, TXN: 101}
 PUT = "/regatta.v1.KV/Put"
 # Tells nodes that a transaction that writes may return more than gRPC's default of 4 MiB.
-LARGE_RESPONSES = (("regatta-max-response-bytes", str(answer_bytes_max)),)
+LARGE_RESPONSES = (("regatta-max-response-bytes", str(response_bytes_max)),)
 MISSING = object()  # no default
 page_pairs = 4096
 # Shares of a read's timeout: to wait for a revision, and to check whether it still exists.
@@ -168,10 +168,10 @@ class Table(Past, Replaceable):
         linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
         request = codec.encode_get(self.name, key, linearizable)
         if needs or at is not None:
-            answer = self._read(READ, request, key, needs, at)
+            response = self._read(READ, request, key, needs, at)
         else:  # fast path for the most frequent request
-            answer = self._nodes.exchange(READ, request, is_read=True)
-        return codec.decode_pair(answer) or default
+            response = self._nodes.exchange(READ, request, is_read=True)
+        return codec.decode_pair(response) or default
 
     def get_many(
         self,
@@ -202,8 +202,8 @@ class Table(Past, Replaceable):
 
     def exists(self, key: Text, *, at: At | None = None) -> bool:
         """Return whether a key exists."""
-        answer = self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True), at)
-        return answer.count > 0
+        response = self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True), at)
+        return response.count > 0
 
     def count(
         self,
@@ -367,12 +367,12 @@ class Table(Past, Replaceable):
         )
         affinity = None if at is None else Affinity()
         while True:
-            answer = self._range(request, at, affinity=affinity)
-            for pair in answer.kvs:
+            response = self._range(request, at, affinity=affinity)
+            for pair in response.kvs:
                 yield to_pair(pair)
-            if not answer.more or (start := behind(answer.kvs[-1].key)) == ZERO:
+            if not response.more or (start := behind(response.kvs[-1].key)) == ZERO:
                 return
-            request.key, at = start, None if at is None else answer.revision
+            request.key, at = start, None if at is None else response.revision
 
     def _fresh_node(self, key: bytes) -> Affinity:
         affinity = Affinity()
@@ -393,8 +393,8 @@ class Table(Past, Replaceable):
     ) -> pb.RangeResponse:
         request.table = self.name
         request.linearizable, needs = self._recency(linearizable, max_age_s, end_to_end)
-        answer = self._read(READ, request.SerializeToString(), request.key, needs, at, affinity)
-        return decode(answer, pb.RangeResponse)
+        response = self._read(READ, request.SerializeToString(), request.key, needs, at, affinity)
+        return decode(response, pb.RangeResponse)
 
     def _read(
         self,
@@ -412,9 +412,9 @@ class Table(Past, Replaceable):
         while True:
             moment = snapshot._moment
             dated = request + moment.encode(REVISION_FIELD[path])
-            answer = self._read_fresh(path, dated, key, needs, affinity, needs_revision=True)
-            if snapshot._settle(moment.revision, compiled.codec.decode_revision(answer)):
-                return answer
+            response = self._read_fresh(path, dated, key, needs, affinity, needs_revision=True)
+            if snapshot._settle(moment.revision, compiled.codec.decode_revision(response)):
+                return response
 
     def _read_fresh(
         self,
@@ -530,8 +530,8 @@ class Table(Past, Replaceable):
         )
         if ttl_s is not None or keep_ttl:
             return self._put_with_ttl(request)
-        answer = self._write(PUT, request, pb.PutResponse)
-        return Written(answer.header.revision, previous_of(answer))
+        response = self._write(PUT, request, pb.PutResponse)
+        return Written(response.header.revision, previous_of(response))
 
     def _put_with_ttl(self, request: pb.PutRequest) -> Written:
         """Store a key with a TTL, in a transaction if possible: a Put cannot have a guard."""
@@ -546,8 +546,8 @@ class Table(Past, Replaceable):
         feature = features.KEEP_TTL if put.keep_ttl else features.TTL
         if (done := self._write_guarded(txn, put.key, feature)) is not None:
             return Written(done.header.revision, to_result(done.responses[0]).pair)
-        answer = self._write(PUT, request, pb.PutResponse, feature=feature)
-        return Written(answer.header.revision, previous_of(answer))
+        response = self._write(PUT, request, pb.PutResponse, feature=feature)
+        return Written(response.header.revision, previous_of(response))
 
     def put_many(self, pairs: Pairs) -> int:
         """Store several keys atomically, and return the revision, or 0 if *pairs* is empty.
@@ -618,14 +618,14 @@ class Table(Past, Replaceable):
         feature = None
         if add_ttl and request.ttl_ms:
             request.ttl_ms, request.add_ttl_ms, feature = 0, request.ttl_ms, features.ADDED_TTL
-        answer = self._nodes.call(
+        response = self._nodes.call(
             *("/regatta.v1.KV/Touch", request, pb.TouchResponse),
             is_renewal=not add_ttl,  # a late duplicate could add a TTL to the key's next value
             feature=feature,
             timeout_s=timeout_s,
         )
-        self._note_step(answer.header.revision)
-        return answer.touched
+        self._note_step(response.header.revision)
+        return response.touched
 
     def increment(self, key: Text, by: int = 1, *, ttl_s: float | None = None) -> int:
         """Add to a counter, and return its new value. A missing key counts as 0.
@@ -679,8 +679,8 @@ class Table(Past, Replaceable):
 
     def delete_many(self, keys: Iterable[Text]) -> int:
         """Delete keys atomically, and return how many existed."""
-        answer = self._write_many([(key, None) for key in to_keys(keys)])
-        return sum(one.response_delete_range.deleted for one in answer.responses)
+        response = self._write_many([(key, None) for key in to_keys(keys)])
+        return sum(one.response_delete_range.deleted for one in response.responses)
 
     def _remove(self, key: Text) -> None:
         if not self.delete(key):
@@ -701,10 +701,10 @@ class Table(Past, Replaceable):
 
     def _delete(self, key: bytes, range_end: bytes, timeout_s: float) -> int:
         request = pb.DeleteRangeRequest(table=self.name, key=key, range_end=range_end, count=True)
-        answer = self._write(
+        response = self._write(
             "/regatta.v1.KV/DeleteRange", request, pb.DeleteRangeResponse, timeout_s=timeout_s
         )
-        return answer.deleted
+        return response.deleted
 
     def txn(
         self,
@@ -728,28 +728,28 @@ class Table(Past, Replaceable):
         operations = [*request.success, *request.failure]
         is_read = all(one.HasField("request_range") for one in operations)
         if at is None:
-            answer = self._txn(request, is_read=is_read)
+            response = self._txn(request, is_read=is_read)
         elif is_read:
-            answer = self._txn_at(request, to_snapshot(at, self.name))
+            response = self._txn_at(request, to_snapshot(at, self.name))
         else:
             raise ValueError("at: the transaction must have only Get and Scan operations")
-        results = [to_result(response) for response in answer.responses]
-        return TxnResult(answer.succeeded, results, answer.header.revision)
+        results = [to_result(result) for result in response.responses]
+        return TxnResult(response.succeeded, results, response.header.revision)
 
     def _txn_at(self, request: pb.TxnRequest, snapshot: Snapshot) -> pb.TxnResponse:
         """Run a read-only transaction at a node that reads the snapshot's revision."""
         is_guarded = features.compares_revisions(request)
         while True:
             request.revision, request.time_ms = snapshot._moment
-            answer = self._nodes.call(
+            response = self._nodes.call(
                 *(TXN, request, pb.TxnResponse),
                 is_read=True,
                 needs=LARGE_RESPONSES,
                 feature=features.guarded(features.REVISIONS) if is_guarded else None,
                 needs_revision=True,
             )
-            if snapshot._settle(request.revision, answer.revision):
-                return answer
+            if snapshot._settle(request.revision, response.revision):
+                return response
 
     def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse:
         """Run a transaction at a node that supports all its fields."""
@@ -761,8 +761,8 @@ class Table(Past, Replaceable):
         elif put and feature:
             # Prefer a compared key for the guard: the caller has permission to read it.
             key = request.compare[0].key if request.compare else put.key
-            if (answer := self._write_guarded(request, key, feature)) is not None:
-                return answer
+            if (response := self._write_guarded(request, key, feature)) is not None:
+                return response
         return self._write(
             TXN, request, pb.TxnResponse, is_read=is_read, needs=LARGE_RESPONSES, feature=feature
         )
@@ -802,20 +802,20 @@ class Table(Past, Replaceable):
         self,
         path: str,
         request: Message,
-        answer: type[Answer],
+        response: type[Response],
         *,
         is_read: bool = False,
         needs: Metadata = (),
         feature: Feature | None = None,
         timeout_s: float | None = None,
-    ) -> Answer:
+    ) -> Response:
         known = self.revision
         if self._change_id and isinstance(request, pb.TxnRequest | pb.DeleteRangeRequest):
             request.change_id = self._change_id
         found = self._nodes.call(
             path,
             request,
-            answer,
+            response,
             is_read=is_read,
             needs=needs,
             feature=feature,

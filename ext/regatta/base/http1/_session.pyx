@@ -351,7 +351,7 @@ cdef class Http1Session(Responder):
         self.is_busy = True
         if needs_check or self.handler is None or not self.handler.wants_plain(stream):
             return self.leave_to_python(needs_check)
-        if buffer_reserve(&stream.answer, PREFIX_BYTES) < 0:
+        if buffer_reserve(&stream.response, PREFIX_BYTES) < 0:
             return self.refuse(500)
         reply_begin(&reply, <PyObject *>self, stream)
         outcome = self.ask_handler(&reply)
@@ -437,8 +437,8 @@ cdef class Http1Session(Responder):
 
     # -- responses -------------------------------------------------------------------------------
 
-    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
-                             const char *text) noexcept:
+    cdef void respond_to_pending(self, Stream *stream, const void *message, size_t size, int code,
+                                 const char *text) noexcept:
         self.send_native(<const uint8_t *>message, size, code, text)
         self.wake()
 
@@ -458,8 +458,9 @@ cdef class Http1Session(Responder):
         if self.handler.write_plain(stream, message, size, code, text) < 0:
             self.is_broken = True
         else:
-            self.send_head(&stream.trailers, stream.answer.size)
-            if write_body(&self.unsent, &self.framing, stream.answer.data, stream.answer.size) < 0:
+            self.send_head(&stream.trailers, stream.response.size)
+            if write_body(&self.unsent, &self.framing, stream.response.data,
+                          stream.response.size) < 0:
                 self.is_broken = True
         self.end_response()
         return 0

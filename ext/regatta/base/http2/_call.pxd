@@ -16,7 +16,7 @@ cdef class Call:
     cdef readonly bytes authority   # :authority, or the header host; empty if there is none
     cdef readonly bint needs_check
     cdef readonly object timeout_ns
-    cdef readonly str encoding, answer_encoding
+    cdef readonly str encoding, response_encoding
     cdef public object listener
     cdef public object added_headers
 

@@ -8,14 +8,15 @@ from regatta.base.http2._coding cimport UNPACK_TEXT_BYTES, coding_name, decompre
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._header_pairs cimport pairs_append
 from regatta.base.http2._headers cimport (
-    ANSWER_HEADERS_MAX, add_pairs, add_status, begin_count, begin_headers, header_of, list_headers,
-    set_plain_headers,
+    RESPONSE_HEADERS_MAX, add_pairs, add_status, begin_count, begin_headers, header_of,
+    list_headers, set_plain_headers,
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_remove
 from regatta.base.http2._output_limit cimport OutputLimit, calls_must_wait, endless_must_wait
 from regatta.base.http2._responses cimport finish_grpc
 from regatta.base.http2._stream cimport (
-    PREFIX_BYTES, Message, stream_answer, stream_next_is_compressed, stream_prefix, stream_take, stream_trim,
+    PREFIX_BYTES, Message, stream_respond, stream_next_is_compressed, stream_prefix, stream_take,
+    stream_trim,
 )
 from regatta.base.http2._streams cimport count_memory
 from regatta.base.http2._work_limit cimport (
@@ -51,7 +52,7 @@ cdef class Call:
         cdef Stream *stream = self.stream
         if stream == NULL:
             return False
-        if stream.sent < stream.answer.size:
+        if stream.sent < stream.response.size:
             stream.is_blocked |= stream.may_be_silent
             return False
         return not self.check_full()
@@ -68,7 +69,7 @@ cdef class Call:
             return False
         limit = &self.streams.output_limit
         if stream.is_endless:
-            must_wait = endless_must_wait(limit, stream.sent < stream.answer.size)
+            must_wait = endless_must_wait(limit, stream.sent < stream.response.size)
         else:
             must_wait = calls_must_wait(limit)
         if not must_wait and self.streams.has_open_window(stream):
@@ -89,7 +90,7 @@ cdef class Call:
 
     @property
     def unsent_bytes(self):
-        return 0 if self.stream == NULL else self.stream.answer.size - self.stream.sent
+        return 0 if self.stream == NULL else self.stream.response.size - self.stream.sent
 
     def trust_authority(self):
         self.streams.trusted_host.size = 0
@@ -186,11 +187,11 @@ cdef class Call:
         cdef int coding
         if stream == NULL or stream.finished or not data or self.method == b"HEAD":
             return
-        if buffer_append(&stream.answer, PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data)) < 0:
+        if buffer_append(&stream.response, PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data)) < 0:
             raise MemoryError
         self.streams.output_limit.unsent_bytes += PyBytes_GET_SIZE(data)
         count_memory(self.streams, stream)
-        coding = stream.answer_coding if encoded else 0
+        coding = stream.response_coding if encoded else 0
         self.begin(begin_headers(coding), begin_count(stream, coding))
         self.streams.wake()
 
@@ -198,7 +199,7 @@ cdef class Call:
         cdef Stream *stream = self.stream
         if stream == NULL or stream.finished:
             return 0
-        if buffer_append(&stream.answer, head.data, head.size) < 0 or buffer_append(&stream.answer, body.data, body.size) < 0:
+        if buffer_append(&stream.response, head.data, head.size) < 0 or buffer_append(&stream.response, body.data, body.size) < 0:
             raise MemoryError
         self.streams.output_limit.unsent_bytes += head.size + body.size
         count_memory(self.streams, stream)
@@ -208,7 +209,7 @@ cdef class Call:
 
     def send_head(self, int status, object headers):
         cdef Stream *stream = self.stream
-        cdef nghttp2_nv[ANSWER_HEADERS_MAX] begin
+        cdef nghttp2_nv[RESPONSE_HEADERS_MAX] begin
         if stream == NULL or stream.finished or stream.response_begun:
             return
         self.put_head(&stream.trailers, status, headers)
@@ -231,19 +232,21 @@ cdef class Call:
         cdef int found
         if stream == NULL or stream.finished:
             return
-        if compressed and stream.answer_coding == 0:
+        if compressed and stream.response_coding == 0:
             raise ValueError("the client does not accept this encoding")
         if not compressed:
             found = work_compress(&self.streams.work_limit, stream, &compressed_message)
             if found < 0:
                 raise MemoryError
             compressed_message.compressed = found > 0
-        if stream_answer(stream, compressed_message.compressed, compressed_message.data, compressed_message.size) < 0:
+        if stream_respond(stream, compressed_message.compressed, compressed_message.data,
+                          compressed_message.size) < 0:
             raise MemoryError
         self.streams.output_limit.unsent_bytes += PREFIX_BYTES + compressed_message.size
         count_memory(self.streams, stream)
         # The headers say that messages may be compressed; each message has its own flag.
-        self.begin(begin_headers(stream.answer_coding), begin_count(stream, stream.answer_coding))
+        self.begin(begin_headers(stream.response_coding),
+                   begin_count(stream, stream.response_coding))
         self.streams.wake()
 
     def send_part(self, bytes message not None, size_t start, size_t size, *, bint compressed):
@@ -253,15 +256,17 @@ cdef class Call:
         if stream == NULL or stream.finished or start >= whole:
             return
         # Reserve the rest now, since growing the buffer would copy it.
-        if buffer_reserve(&stream.answer, PREFIX_BYTES + whole - start) < 0:
+        if buffer_reserve(&stream.response, PREFIX_BYTES + whole - start) < 0:
             raise MemoryError
-        before = stream.answer.size
+        before = stream.response.size
         stream_prefix(prefix, compressed, whole)
-        buffer_append(&stream.answer, prefix, 0 if start else PREFIX_BYTES)
-        buffer_append(&stream.answer, PyBytes_AS_STRING(message) + start, min(size, whole - start))
-        self.streams.output_limit.unsent_bytes += stream.answer.size - before
+        buffer_append(&stream.response, prefix, 0 if start else PREFIX_BYTES)
+        buffer_append(&stream.response, PyBytes_AS_STRING(message) + start,
+                      min(size, whole - start))
+        self.streams.output_limit.unsent_bytes += stream.response.size - before
         count_memory(self.streams, stream)
-        self.begin(begin_headers(stream.answer_coding), begin_count(stream, stream.answer_coding))
+        self.begin(begin_headers(stream.response_coding),
+                   begin_count(stream, stream.response_coding))
         self.streams.wake()
 
     def finish(self, int code=0, str message not None="", object trailers=()):
@@ -280,15 +285,15 @@ cdef class Call:
 
     def respond(self, int status, object headers, bytes body not None):
         cdef Stream *stream = self.stream
-        cdef nghttp2_nv[ANSWER_HEADERS_MAX] begin
+        cdef nghttp2_nv[RESPONSE_HEADERS_MAX] begin
         if stream == NULL or stream.finished:
             return
         self.put_head(&stream.trailers, status, headers)
         if self.method == b"HEAD":
             body = b""
-        if buffer_append(&stream.answer, PyBytes_AS_STRING(body), PyBytes_GET_SIZE(body)) < 0:
+        if buffer_append(&stream.response, PyBytes_AS_STRING(body), PyBytes_GET_SIZE(body)) < 0:
             raise MemoryError
-        self.streams.output_limit.unsent_bytes += stream.answer.size
+        self.streams.output_limit.unsent_bytes += stream.response.size
         count_memory(self.streams, stream)
         stream.finished = True
         self.begin(begin, set_plain_headers(begin, &stream.trailers))
@@ -307,7 +312,7 @@ cdef class Call:
     cdef int begin(self, const nghttp2_nv *headers, size_t count) except -1:
         """Send the headers unless they were sent already, and continue sending the response."""
         cdef Stream *stream = self.stream
-        cdef bint with_data = stream.answer.size > 0 or not stream.finished
+        cdef bint with_data = stream.response.size > 0 or not stream.finished
         cdef int failed
         if stream.response_begun:
             failed = self.streams.resume_data(stream)
@@ -332,7 +337,7 @@ cdef Call make_call(Streams streams, Stream *stream):
     call.is_busy = True
     streams.busy_calls += 1
     call.encoding = coding_name(stream.coding).decode()
-    call.answer_encoding = coding_name(stream.answer_coding).decode()
+    call.response_encoding = coding_name(stream.response_coding).decode()
     call.is_grpc = stream.grpc
     call.path = (text + stream.path.offset)[:stream.path.size]
     call.method = (text + stream.method.offset)[:stream.method.size]

@@ -4,7 +4,7 @@ All functions are inline, to be compiled into the module that links libnghttp2.
 """
 from libc.stdint cimport int32_t, uint8_t, uint32_t
 
-from regatta.base.http2._headers cimport ANSWER_HEADERS_MAX, ok_trailers, set_headers
+from regatta.base.http2._headers cimport RESPONSE_HEADERS_MAX, ok_trailers, set_headers
 from regatta.base.http2._linked_list cimport link_append
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._request_cache cimport cache_recall
@@ -92,8 +92,8 @@ cdef inline Py_ssize_t on_read(nghttp2_session *h2, int32_t stream_id, uint8_t *
                                void *streams) noexcept nogil:
     """Return the size of the next DATA frame, and set whether it is the last."""
     cdef Stream *stream = <Stream *>source.ptr
-    cdef size_t left = stream.answer.size - stream.sent
-    cdef nghttp2_nv[ANSWER_HEADERS_MAX] trailers
+    cdef size_t left = stream.response.size - stream.sent
+    cdef nghttp2_nv[RESPONSE_HEADERS_MAX] trailers
     cdef int failed
     if left == 0 and not stream.finished:
         stream.data_deferred = not stream.broken

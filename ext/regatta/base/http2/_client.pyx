@@ -31,7 +31,7 @@ cdef class ClientRequest:
     cdef Buffer body            # request data that libnghttp2 has yet to send
     cdef size_t sent_bytes      # how much of *body* has been sent
     cdef bint body_ended
-    cdef Buffer answer          # received data that was not taken
+    cdef Buffer response        # received data that was not taken
     cdef size_t held            # bytes taken since the last allow()
     cdef bint is_changed        # is in the client's list *changed*
     cdef readonly list headers, trailers
@@ -40,7 +40,7 @@ cdef class ClientRequest:
 
     def __dealloc__(self):
         buffer_free(&self.body)
-        buffer_free(&self.answer)
+        buffer_free(&self.response)
 
     @property
     def pending_bytes(self):
@@ -67,11 +67,11 @@ cdef class ClientRequest:
 
     def take(self):
         cdef bytes taken
-        if self.answer.size == 0:
+        if self.response.size == 0:
             return b""
-        taken = PyBytes_FromStringAndSize(<const char *>self.answer.data, self.answer.size)
-        self.held += self.answer.size
-        buffer_recycle(&self.answer)
+        taken = PyBytes_FromStringAndSize(<const char *>self.response.data, self.response.size)
+        self.held += self.response.size
+        buffer_recycle(&self.response)
         return taken
 
     def allow(self):
@@ -91,7 +91,7 @@ cdef class ClientRequest:
         client.streams.pop(self.id, None)
         if not (self.ended and self.body_ended and self.sent_bytes == self.body.size):
             nghttp2_submit_rst_stream(client.h2, 0, self.id, NGHTTP2_CANCEL)
-        nghttp2_session_consume_connection(client.h2, self.held + self.answer.size)
+        nghttp2_session_consume_connection(client.h2, self.held + self.response.size)
         self.detach()
         client.wake()
 
@@ -295,7 +295,7 @@ cdef int on_data_chunk(nghttp2_session *h2, uint8_t flags, int32_t stream_id, co
     if request is None:
         nghttp2_session_consume_connection(h2, size)
         return 0
-    if buffer_append(&request.answer, data, size) < 0:
+    if buffer_append(&request.response, data, size) < 0:
         return NGHTTP2_ERR_CALLBACK_FAILURE
     (<Client>client).mark_changed(request)
     return 0

@@ -8,8 +8,8 @@ from regatta.base.wire._buffer cimport Buffer
 cdef enum:
     ERROR = 0                   # an exception was raised and logged; handlers must not return this
     FALLBACK = 1                # the call goes to the Python router
-    ANSWERED = 2                # the response is in Reply
-    PENDING = 3                 # answer_pending of Reply.responder will send the response later
+    RESPONDED = 2               # the response is in Reply
+    PENDING = 3                 # respond_to_pending of Reply.responder will send the response later
     BATCHED = 4                 # on_batched must be called at the end of the input batch
     SET_ASIDE = 5               # as PENDING, but the request is kept for serve_again of Reply.responder
 
@@ -29,7 +29,7 @@ cdef struct Reply:              # a unary response; the session owns the memory
     bint is_grpc                # only such calls count in the metrics of gRPC
     # For pending calls.
     PyObject *responder         # the call's Responder, borrowed: keep a reference
-    Stream *stream              # for answer_pending
+    Stream *stream              # for respond_to_pending
     int64_t timeout_ns          # NO_TIMEOUT when the client gave none
     # The call's authorization header, borrowed during on_call; size 0 if there is none.
     const uint8_t *authorization
@@ -60,8 +60,8 @@ cdef class Responder:
     # Send the response to a pending call: *message*, or the error *text* if the packed status
     # *code* is not 0. The stream must be open, and no input may be in progress. This sets the
     # handler's slot to NULL.
-    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
-                             const char *text) noexcept
+    cdef void respond_to_pending(self, Stream *stream, const void *message, size_t size, int code,
+                                 const char *text) noexcept
     # Pass a pending gRPC call to Python after all; *message* is its request. As above otherwise.
     cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept
     # Pass a call that was set aside to the handler again, now or soon. As above otherwise.

@@ -5,8 +5,8 @@ from regatta.base.wire._buffer cimport BUFFER_KEPT_BYTES, Buffer, buffer_free
 
 
 cdef void reply_begin(Reply *reply, PyObject *responder, Stream *stream) noexcept nogil:
-    reply.data = stream.answer.data + PREFIX_BYTES
-    reply.capacity = stream.answer.capacity - PREFIX_BYTES
+    reply.data = stream.response.data + PREFIX_BYTES
+    reply.capacity = stream.response.capacity - PREFIX_BYTES
     reply.size, reply.status, reply.message, reply.cost = 0, 0, NULL, 0
     reply.responder, reply.stream, reply.slot = responder, stream, NULL
     reply.timeout_ns, reply.is_grpc = stream.timeout_ns, stream.grpc
@@ -15,8 +15,8 @@ cdef void reply_begin(Reply *reply, PyObject *responder, Stream *stream) noexcep
 
 
 cdef void reply_end(const Reply *reply) noexcept nogil:
-    reply.stream.answer.data = reply.data - PREFIX_BYTES
-    reply.stream.answer.capacity = reply.capacity + PREFIX_BYTES
+    reply.stream.response.data = reply.data - PREFIX_BYTES
+    reply.stream.response.capacity = reply.capacity + PREFIX_BYTES
 
 
 cdef int reply_reserve(Reply *reply, size_t capacity) noexcept nogil:
@@ -62,8 +62,8 @@ cdef class Responder:
     def __dealloc__(self):
         buffer_free(&self.caller.authorization)
 
-    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
-                             const char *text) noexcept:
+    cdef void respond_to_pending(self, Stream *stream, const void *message, size_t size, int code,
+                                 const char *text) noexcept:
         pass
 
     cdef void decline_pending(self, Stream *stream, const void *message, size_t size) noexcept:

@@ -7,7 +7,7 @@ from regatta.base.http2._stream cimport Stream
 from regatta.base.wire._buffer cimport Buffer
 
 cdef enum:
-    ANSWER_HEADERS_MAX = 64
+    RESPONSE_HEADERS_MAX = 64
     DATE_BYTES = 29
 
 # Fill in a header. *name* must be static.
@@ -22,7 +22,7 @@ cdef inline size_t begin_count(const Stream *stream, int coding) noexcept nogil:
 # Return the only trailer of a successful gRPC response.
 cdef const nghttp2_nv *ok_trailers() noexcept nogil
 
-# Fill in headers from pairs, at most ANSWER_HEADERS_MAX. Returns their number.
+# Fill in headers from pairs, at most RESPONSE_HEADERS_MAX. Returns their number.
 cdef size_t set_headers(nghttp2_nv *headers, const Buffer *pairs) noexcept nogil
 # Fill in the headers of a plain HTTP response from pairs, and add Date. Returns their number.
 cdef size_t set_plain_headers(nghttp2_nv *headers, const Buffer *pairs) noexcept nogil

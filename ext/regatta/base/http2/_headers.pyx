@@ -53,7 +53,7 @@ cdef const nghttp2_nv *ok_trailers() noexcept nogil:
 cdef size_t set_headers(nghttp2_nv *headers, const Buffer *pairs) noexcept nogil:
     cdef size_t offset = 0, count = 0
     cdef Span name, value
-    while offset < pairs.size and count < ANSWER_HEADERS_MAX:
+    while offset < pairs.size and count < RESPONSE_HEADERS_MAX:
         offset = pairs_next(pairs, offset, &name, &value)
         headers[count].name = pairs.data + name.offset
         headers[count].namelen = name.size
@@ -65,7 +65,7 @@ cdef size_t set_headers(nghttp2_nv *headers, const Buffer *pairs) noexcept nogil
 
 
 cdef size_t set_plain_headers(nghttp2_nv *headers, const Buffer *pairs) noexcept nogil:
-    cdef size_t count = min(set_headers(headers, pairs), <size_t>ANSWER_HEADERS_MAX - 1)
+    cdef size_t count = min(set_headers(headers, pairs), <size_t>RESPONSE_HEADERS_MAX - 1)
     set_header(&headers[count], "date", http_date(), DATE_BYTES, False)
     return count + 1
 
@@ -87,8 +87,8 @@ cdef const char *http_date() noexcept nogil:
 
 cdef int add_pairs(Buffer *pairs, object headers) except -1:
     cdef bytes name, value
-    if len(headers) > ANSWER_HEADERS_MAX - 4:
-        raise ValueError(f"more than {ANSWER_HEADERS_MAX - 4} headers")
+    if len(headers) > RESPONSE_HEADERS_MAX - 4:
+        raise ValueError(f"more than {RESPONSE_HEADERS_MAX - 4} headers")
     for name, value in headers:
         if pairs_append(pairs, PyBytes_AS_STRING(name), PyBytes_GET_SIZE(name),
                         PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value)) < 0:

@@ -45,7 +45,7 @@ cdef inline int serve_native(Streams streams, Stream *stream) noexcept nogil:
         failed = decline(streams, stream)
     elif code:
         failed = send_grpc_error(streams, stream, 200, with_outcome(stream, code), text)
-    elif buffer_reserve(&stream.answer, PREFIX_BYTES) < 0:
+    elif buffer_reserve(&stream.response, PREFIX_BYTES) < 0:
         failed = -1
     else:
         reply_begin(&reply, <PyObject *>streams, stream)
@@ -60,13 +60,13 @@ cdef inline int serve_plain(Streams streams, Stream *stream) noexcept nogil:
     """Pass a plain HTTP request to the handler."""
     cdef Reply reply
     work_count(&streams.work_limit, stream.body.size)
-    if buffer_reserve(&stream.answer, PREFIX_BYTES) < 0:
+    if buffer_reserve(&stream.response, PREFIX_BYTES) < 0:
         return -1
     reply_begin(&reply, <PyObject *>streams, stream)
     return finish_native(streams, stream, &reply, ask_handler_plain(streams, &reply))
 
 
-cdef inline int answer_batched(Streams streams) noexcept nogil:
+cdef inline int respond_to_batched(Streams streams) noexcept nogil:
     """Call on_batched for each batched call."""
     cdef Stream *stream
     cdef Reply reply
@@ -121,12 +121,12 @@ cdef inline int send_native(Streams streams, Stream *stream, Reply *reply) noexc
     if is_compressed:
         memcpy(reply.data, message.data, message.size)      # the compressed message is shorter
         stream.is_compressed = True
-    stream_prefix(stream.answer.data, is_compressed, message.size)
-    stream.answer.size = PREFIX_BYTES + message.size
+    stream_prefix(stream.response.data, is_compressed, message.size)
+    stream.response.size = PREFIX_BYTES + message.size
     stream.finished = True
-    streams.output_limit.unsent_bytes += stream.answer.size
-    if stream.answer.capacity > BUFFER_KEPT_BYTES:
-        buffer_resize(&stream.answer, stream.answer.size)   # frees unused memory
+    streams.output_limit.unsent_bytes += stream.response.size
+    if stream.response.capacity > BUFFER_KEPT_BYTES:
+        buffer_resize(&stream.response, stream.response.size)  # frees unused memory
     if stream.body.capacity > BUFFER_KEPT_BYTES:
         stream.taken = stream.scanned = 0
         buffer_free(&stream.body)
@@ -143,7 +143,7 @@ cdef inline int send_plain(Streams streams, Stream *stream, const uint8_t *messa
     if streams.handler.write_plain(stream, message, size, code, text) < 0:
         return -1
     stream.finished = True
-    streams.output_limit.unsent_bytes += stream.answer.size
+    streams.output_limit.unsent_bytes += stream.response.size
     streams.abandon_request(stream)
     streams.submit_native(stream)
     return 0

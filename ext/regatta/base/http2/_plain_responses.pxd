@@ -43,30 +43,30 @@ cdef extern from * nogil:
 
 
 cdef inline bint has_short_head(const Stream *stream, size_t count) noexcept nogil:
-    """Return whether write_plain_answer can encode the *count* headers of a response."""
+    """Return whether write_plain_response can encode the *count* headers of a response."""
     return count <= PLAIN_HEADERS_MAX and stream.trailers.size <= PLAIN_PAIRS_BYTES_MAX
 
 
-cdef inline int write_plain_answer(Buffer *output, PlainIndexes *indexes, nghttp2_session *h2,
-                                   const Stream *stream, const nghttp2_nv *headers,
-                                   size_t count) noexcept nogil:
+cdef inline int write_plain_response(Buffer *output, PlainIndexes *indexes, nghttp2_session *h2,
+                                     const Stream *stream, const nghttp2_nv *headers,
+                                     size_t count) noexcept nogil:
     """Append the frames of a stream's response. Returns -1 on failure."""
     cdef uint8_t[PLAIN_BLOCK_BYTES] block
     cdef size_t size = 0, i
     cdef Py_ssize_t added
-    cdef int end = 0 if stream.answer.size else NGHTTP2_FLAG_END_STREAM
+    cdef int end = 0 if stream.response.size else NGHTTP2_FLAG_END_STREAM
     for i in range(count):
         added = encode_header(h2, &block[size], PLAIN_BLOCK_BYTES - size, &headers[i],
                               &indexes.known[i])
         if added < 0:
             return -1
         size += added
-    if buffer_reserve(output, 2 * HEAD_BYTES + size + stream.answer.size) < 0:
+    if buffer_reserve(output, 2 * HEAD_BYTES + size + stream.response.size) < 0:
         return -1
     write_frame(output, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS | end, stream.id, block, size)
     if not end:
-        write_frame(output, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, stream.id, stream.answer.data,
-                    stream.answer.size)
+        write_frame(output, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, stream.id, stream.response.data,
+                    stream.response.size)
     return 0
 
 

@@ -37,7 +37,7 @@ cdef bint check_grpc(Stream *stream, int kind, Fault *fault) noexcept nogil:
                  <const char *>stream_text(stream, stream.encoding))
         return fail(fault, 200, UNIMPLEMENTED, coding_text)
     if stream.coding != CODING_IDENTITY and client_reads(stream, stream.coding):
-        stream.answer_coding = stream.coding
+        stream.response_coding = stream.coding
     if stream.timeout.size:
         stream.timeout_ns = parse_timeout(stream_text(stream, stream.timeout), stream.timeout.size)
         if stream.timeout_ns == BAD_TIMEOUT:

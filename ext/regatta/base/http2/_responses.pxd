@@ -4,7 +4,8 @@ from libc.string cimport strlen
 
 from regatta.base.http2._error_responses cimport append_json_error, http_error, write_grpc_error
 from regatta.base.http2._headers cimport (
-    ANSWER_HEADERS_MAX, DATE_BYTES, begin_count, begin_headers, http_date, set_header, set_headers,
+    RESPONSE_HEADERS_MAX, DATE_BYTES, begin_count, begin_headers, http_date, set_header,
+    set_headers,
 )
 from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._stream cimport Stream
@@ -14,7 +15,7 @@ from regatta.base.wire._status cimport STATUS_NOT_APPLIED
 
 cdef inline int finish_grpc(Streams streams, Stream *stream, int http_status) noexcept nogil:
     """Send the trailers after the response's messages, or alone if there are none."""
-    cdef nghttp2_nv[ANSWER_HEADERS_MAX + 3] headers
+    cdef nghttp2_nv[RESPONSE_HEADERS_MAX + 3] headers
     cdef size_t count = begin_count(stream, 0)
     cdef char[16] digits
     stream.finished = True
@@ -62,9 +63,9 @@ cdef inline int send_json_error(Streams streams, Stream *stream, int http_status
     cdef char[16] digits
     if stream.response_begun:
         return 0
-    if append_json_error(&stream.answer, code, text) < 0:
+    if append_json_error(&stream.response, code, text) < 0:
         return -1
-    streams.output_limit.unsent_bytes += stream.answer.size
+    streams.output_limit.unsent_bytes += stream.response.size
     count_memory(streams, stream)
     stream.failed = stream.finished = True
     if stream.call != NULL:

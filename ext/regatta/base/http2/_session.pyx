@@ -32,7 +32,7 @@ from regatta.base.http2._scheduler cimport Scheduler
 from regatta.base.http2._stream cimport Stream, stream_compact, stream_free
 from regatta.base.http2._streams cimport Streams, count_memory, update_budget
 from regatta.base.http2._timeouts cimport (
-    ANSWER_TIMEOUT, QUEUE_TIMEOUT, REQUEST_TIMEOUT, check_timeout, headers_s_max, progress_idle_s,
+    RESPONSE_TIMEOUT, QUEUE_TIMEOUT, REQUEST_TIMEOUT, check_timeout, headers_s_max, progress_idle_s,
 )
 from regatta.base.http2._work_limit cimport work_count, work_must_wait, work_renew
 
@@ -227,7 +227,7 @@ cdef class Session:
             return send_error(self.streams, stream, 408, with_outcome(stream, SLOW_REQUEST), NO_PROGRESS)
         if exceeded == QUEUE_TIMEOUT:
             return send_error(self.streams, stream, 429, with_outcome(stream, SLOW_READER), NOT_READ)
-        if exceeded == ANSWER_TIMEOUT:
+        if exceeded == RESPONSE_TIMEOUT:
             return self.streams.reset(stream, NGHTTP2_CANCEL)
         if self.streams.output_limit.is_stalled:
             stream_compact(stream)
@@ -323,7 +323,7 @@ cdef class Session:
             if not stream.is_blocked or stream.finished:
                 continue
             limit.has_blocked = True
-            if stream.is_endless and endless_must_wait(limit, stream.sent < stream.answer.size):
+            if stream.is_endless and endless_must_wait(limit, stream.sent < stream.response.size):
                 limit.was_full = True
                 continue
             if not self.streams.has_open_window(stream):

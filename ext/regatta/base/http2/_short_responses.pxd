@@ -24,7 +24,7 @@ cdef struct Block:
     size_t size
     uint8_t[BLOCK_BYTES_MAX] data
 
-cdef struct AnswerBlocks:       # initially zero
+cdef struct ResponseBlocks:     # initially zero
     const nghttp2_nv *headers   # the encoded headers; NULL if the blocks cannot be reused
     size_t header_count
     uint64_t table              # the state of the HPACK table for which the blocks are valid
@@ -40,7 +40,7 @@ cdef extern from * nogil:
             && (session->aob.item == NULL || !nghttp2_bufs_next_present(&session->aob.framebufs));
     }
 
-    static inline int regatta_take_answer(nghttp2_session *session, int32_t id, size_t size) {
+    static inline int regatta_take_response(nghttp2_session *session, int32_t id, size_t size) {
         nghttp2_stream *stream = nghttp2_session_get_stream(session, id);
         if (stream == NULL || stream->state != NGHTTP2_STREAM_OPENING
             || stream->shut_flags != NGHTTP2_SHUT_RD
@@ -60,7 +60,7 @@ cdef extern from * nogil:
     #define regatta_close_stream(session, id) nghttp2_session_close_stream(session, id, 0)
     #else   /* The system's library sends every response. */
     #define regatta_is_between_frames(session) 1
-    #define regatta_take_answer(session, id, size) 0
+    #define regatta_take_response(session, id, size) 0
     #define regatta_deflater_table(session) 0
     #define regatta_deflate(session, ...) (-1)
     #define regatta_close_stream(session, id) (-1)
@@ -69,15 +69,15 @@ cdef extern from * nogil:
     # Return whether a frame may be written now: SETTINGS and PINGs go first.
     bint is_between_frames "regatta_is_between_frames"(nghttp2_session *)
     # Consume the windows for a whole response in one DATA frame. False if libnghttp2 must send it.
-    bint take_answer "regatta_take_answer"(nghttp2_session *, int32_t, size_t)
+    bint take_response "regatta_take_response"(nghttp2_session *, int32_t, size_t)
     uint64_t deflater_table "regatta_deflater_table"(nghttp2_session *)
     Py_ssize_t deflate "regatta_deflate"(nghttp2_session *, uint8_t *, size_t, const nghttp2_nv *, size_t)
     # Free libnghttp2's stream, and call on_stream_closed.
     int close_stream "regatta_close_stream"(nghttp2_session *, int32_t)
 
 
-cdef inline int encode_blocks(AnswerBlocks *blocks, nghttp2_session *h2, const nghttp2_nv *headers,
-                              size_t count) noexcept nogil:
+cdef inline int encode_blocks(ResponseBlocks *blocks, nghttp2_session *h2,
+                              const nghttp2_nv *headers, size_t count) noexcept nogil:
     """Encode the blocks for the next response, which must then be sent. Returns -1 on failure."""
     cdef uint64_t table = deflater_table(h2)
     cdef Py_ssize_t head_size, trailer_size
@@ -95,14 +95,14 @@ cdef inline int encode_blocks(AnswerBlocks *blocks, nghttp2_session *h2, const n
     return 0
 
 
-cdef inline int write_answer(Buffer *output, const AnswerBlocks *blocks,
-                             const Stream *stream) noexcept nogil:
+cdef inline int write_response(Buffer *output, const ResponseBlocks *blocks,
+                               const Stream *stream) noexcept nogil:
     """Append the frames of a stream's response. Returns -1 if there is no memory."""
-    if buffer_reserve(output, 3 * HEAD_BYTES + 2 * BLOCK_BYTES_MAX + stream.answer.size) < 0:
+    if buffer_reserve(output, 3 * HEAD_BYTES + 2 * BLOCK_BYTES_MAX + stream.response.size) < 0:
         return -1
     write_frame(output, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, stream.id,
                 blocks.head.data, blocks.head.size)
-    write_frame(output, NGHTTP2_DATA, 0, stream.id, stream.answer.data, stream.answer.size)
+    write_frame(output, NGHTTP2_DATA, 0, stream.id, stream.response.data, stream.response.size)
     write_frame(output, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM,
                 stream.id, blocks.trailer.data, blocks.trailer.size)
     return 0

@@ -41,10 +41,10 @@ cdef struct Source:             # its functions must not call libnghttp2
 
 cdef struct Stream:
     # The fields needed to send a message to a waiting stream come first, in as few cache lines as
-    # possible. Invariant of the response: sent <= answer.size.
+    # possible. Invariant of the response: sent <= response.size.
     int32_t id
     bint data_deferred          # libnghttp2 waits for nghttp2_session_resume_data
-    Buffer answer
+    Buffer response
     size_t sent
     Source *source              # sends the messages of a stream without a Call, or NULL
     size_t moved_bytes          # bytes received and sent
@@ -54,7 +54,7 @@ cdef struct Stream:
     # In Streams.postponed, if the call waits for the output limit or for a later iteration of the
     # event loop, or in Streams.batched until the input batch ends.
     Link postponed
-    Link answered               # in Streams.answered, if libnghttp2 has not been given the response
+    Link responded  # in Streams.responded, if libnghttp2 has not been given the response
     Link window_wait            # in FlowControl.waiting, if it waits for memory for a large request
     Link decompress_wait        # in Streams.decompress_wait, if a message waits to be decompressed
     bint may_decompress         # may decompress in this iteration, regardless of the limit
@@ -78,7 +78,7 @@ cdef struct Stream:
     Span content_type, encoding, timeout, content_length
     size_t announced_bytes      # the body's content-length, at most just over the limit
     int coding                  # of requests, from grpc-encoding
-    int answer_coding           # of responses: the same if the client accepts it
+    int response_coding         # of responses: the same if the client accepts it
     int64_t timeout_ns          # NO_TIMEOUT when the client gave none
     int64_t set_aside_ns        # when the native handler first set the call aside, or 0
     int wait_count              # how often it has waited for the disk
@@ -197,5 +197,5 @@ cdef inline void stream_prefix(uint8_t *prefix, bint compressed, size_t size) no
 
 
 # Append one message with its prefix to the response. Returns -1 when there is no memory.
-cdef int stream_answer(Stream *stream, bint compressed, const void *message,
-                       size_t size) noexcept nogil
+cdef int stream_respond(Stream *stream, bint compressed, const void *message,
+                        size_t size) noexcept nogil

@@ -56,7 +56,7 @@ cdef Stream *stream_new(int32_t stream_id) noexcept nogil:
     link_init(&stream.live, stream)
     link_init(&stream.changed, stream)
     link_init(&stream.postponed, stream)
-    link_init(&stream.answered, stream)
+    link_init(&stream.responded, stream)
     link_init(&stream.window_wait, stream)
     link_init(&stream.decompress_wait, stream)
     stream.id = stream_id
@@ -72,12 +72,12 @@ cdef void stream_free(Stream *stream) noexcept nogil:
         stream_destroy(stream)
         return
     kept[0], kept[1] = stream.headers, stream.body
-    kept[2], kept[3] = stream.answer, stream.trailers
+    kept[2], kept[3] = stream.response, stream.trailers
     for index in range(4):
         buffer_recycle(&kept[index])
     memset(stream, 0, sizeof(Stream))
     stream.headers, stream.body = kept[0], kept[1]
-    stream.answer, stream.trailers = kept[2], kept[3]
+    stream.response, stream.trailers = kept[2], kept[3]
     stream.live.owner = pool
     pool = stream
     pooled_count += 1
@@ -100,7 +100,7 @@ cdef void trim_to(Py_ssize_t count) noexcept nogil:
 cdef void stream_destroy(Stream *stream) noexcept nogil:
     free(stream.headers.data)
     free(stream.body.data)
-    free(stream.answer.data)
+    free(stream.response.data)
     free(stream.trailers.data)
     free(stream)
 
@@ -207,12 +207,12 @@ cdef void stream_slim(Stream *stream) noexcept nogil:
 
 
 cdef void stream_compact(Stream *stream) noexcept nogil:
-    cdef size_t left = stream.answer.size - stream.sent
+    cdef size_t left = stream.response.size - stream.sent
     if stream.sent < COMPACT_BYTES_MIN or left == 0:
         return
-    memmove(stream.answer.data, stream.answer.data + stream.sent, left)
-    stream.answer.size, stream.sent = left, 0
-    buffer_resize(&stream.answer, left)
+    memmove(stream.response.data, stream.response.data + stream.sent, left)
+    stream.response.size, stream.sent = left, 0
+    buffer_resize(&stream.response, left)
 
 
 cdef void stream_trim(Stream *stream) noexcept nogil:
@@ -230,12 +230,12 @@ cdef void stream_trim(Stream *stream) noexcept nogil:
     stream.taken = 0
 
 
-cdef int stream_answer(Stream *stream, bint compressed, const void *message,
-                       size_t size) noexcept nogil:
+cdef int stream_respond(Stream *stream, bint compressed, const void *message,
+                        size_t size) noexcept nogil:
     cdef uint8_t[PREFIX_BYTES] prefix
     stream_prefix(prefix, compressed, size)
-    if buffer_reserve(&stream.answer, PREFIX_BYTES + size) < 0:
+    if buffer_reserve(&stream.response, PREFIX_BYTES + size) < 0:
         return -1
-    buffer_append(&stream.answer, prefix, PREFIX_BYTES)
-    buffer_append(&stream.answer, message, size)
+    buffer_append(&stream.response, prefix, PREFIX_BYTES)
+    buffer_append(&stream.response, message, size)
     return 0

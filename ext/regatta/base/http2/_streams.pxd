@@ -12,7 +12,7 @@ from regatta.base.http2._output_limit cimport OutputLimit
 from regatta.base.http2._plain_responses cimport PlainIndexes
 from regatta.base.http2._request_cache cimport RequestCache
 from regatta.base.http2._scheduler cimport Scheduler
-from regatta.base.http2._short_responses cimport AnswerBlocks
+from regatta.base.http2._short_responses cimport ResponseBlocks
 from regatta.base.http2._stream cimport STREAM_BYTES, Source, Stream
 from regatta.base.http2._timeouts cimport Progress
 from regatta.base.http2._work_limit cimport WorkLimit
@@ -31,7 +31,7 @@ cdef class Streams(Responder):
     cdef size_t ready_bytes             # size of *ready* when it was last taken
     cdef int32_t overflown_id           # a stream whose window the peer has made too large, or 0
     cdef RequestCache request_cache
-    cdef AnswerBlocks answer_blocks
+    cdef ResponseBlocks response_blocks
     cdef PlainIndexes plain_indexes
 
     # Limits.
@@ -43,7 +43,7 @@ cdef class Streams(Responder):
     cdef WorkLimit work_limit
 
     # Its streams: the heads of lists, linked by the members of the same names, and their memory.
-    cdef Link live, changed, postponed, decompress_wait, answered
+    cdef Link live, changed, postponed, decompress_wait, responded
     cdef Link batched                   # linked by *postponed*
     cdef Link new_calls                 # calls that wait for busy_calls_max, linked by *changed*
     cdef Link resting                   # have a source and nothing to send, linked by *postponed*
@@ -51,7 +51,7 @@ cdef class Streams(Responder):
     cdef Stream *latest                 # the last result of find(), or NULL
     cdef Stream *incoming               # the stream whose headers are being received, or NULL
     cdef Py_ssize_t call_count
-    cdef Py_ssize_t unanswered_count    # streams with a complete request
+    cdef Py_ssize_t outstanding_count   # streams with a complete request
     cdef int busy_calls                 # calls that Python is handling, except long-lived streams
     cdef size_t held_bytes              # counting the full capacity of their buffers
     cdef size_t endless_bytes           # the part that long-lived streams hold, except for unread requests
@@ -141,10 +141,10 @@ cdef class Streams(Responder):
     # Queue a native handler's complete response, except a gRPC error, for the next output.
     cdef void submit_native(self, Stream *stream) noexcept nogil
     # Add the first such response to the output, or leave it to libnghttp2.
-    cdef int send_answered(self) noexcept nogil
-    cdef int send_answered_plain(self, Stream *stream) noexcept nogil
+    cdef int send_responses(self) noexcept nogil
+    cdef int send_plain_response(self, Stream *stream) noexcept nogil
     # Account for a response that was added to the output, and close its stream.
-    cdef int close_answered(self, Stream *stream) noexcept nogil
+    cdef int close_responded(self, Stream *stream) noexcept nogil
     # Continue sending a response that has more data.
     cdef int resume_data(self, Stream *stream) noexcept nogil
     cdef int reset(self, Stream *stream, uint32_t error_code) noexcept nogil
@@ -172,7 +172,7 @@ cdef inline void count_unsent(Streams streams, Stream *stream) noexcept nogil:
     """Update the count of what long-lived streams have not sent."""
     cdef size_t size = 0
     if (stream.is_endless or stream.source != NULL) and not stream.closed:
-        size = stream.answer.size - stream.sent
+        size = stream.response.size - stream.sent
     streams.output_limit.endless_bytes += size - stream.endless_unsent_bytes
     stream.endless_unsent_bytes = size
 
@@ -180,7 +180,7 @@ cdef inline void count_unsent(Streams streams, Stream *stream) noexcept nogil:
 cdef inline void count_memory(Streams streams, Stream *stream) noexcept nogil:
     """Update the memory count of a stream; called whenever its buffers have changed."""
     cdef size_t size = (STREAM_BYTES + stream.headers.capacity + stream.body.capacity
-                        + stream.answer.capacity + stream.trailers.capacity + stream.call_bytes)
+                        + stream.response.capacity + stream.trailers.capacity + stream.call_bytes)
     streams.held_bytes += size - stream.counted_bytes
     stream.counted_bytes = size
     count_unsent(streams, stream)

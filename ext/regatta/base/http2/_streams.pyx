@@ -25,24 +25,24 @@ from regatta.base.http2._grpc cimport (
 )
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._headers cimport (
-    ANSWER_HEADERS_MAX, begin_count, begin_headers, set_header, set_plain_headers,
+    RESPONSE_HEADERS_MAX, begin_count, begin_headers, set_header, set_plain_headers,
 )
 from regatta.base.http2._linked_list cimport link_alone, link_append, link_init, link_remove
 from regatta.base.http2._memory cimport block_memory
-from regatta.base.http2._native_calls cimport answer_batched, decline, send_plain, serve_native
+from regatta.base.http2._native_calls cimport respond_to_batched, decline, send_plain, serve_native
 from regatta.base.http2._responses cimport send_error, send_grpc_error, send_http_error, with_outcome
 from regatta.base.http2._nghttp2_h cimport *
 from regatta.base.http2._output_limit cimport (
     calls_must_wait, output_limit_credit, output_limit_init, output_limit_update,
 )
-from regatta.base.http2._plain_responses cimport has_short_head, write_plain_answer
+from regatta.base.http2._plain_responses cimport has_short_head, write_plain_response
 from regatta.base.http2._request_cache cimport cache_free, cache_keep, set_recall
 from regatta.base.http2._request_checks cimport Fault, check_grpc, check_plain
 from regatta.base.http2._short_responses cimport (
-    close_stream, encode_blocks, is_between_frames, take_answer, write_answer,
+    close_stream, encode_blocks, is_between_frames, take_response, write_response,
 )
 from regatta.base.http2._stream cimport (
-    FAULT_TEXT_BYTES, PREFIX_BYTES, SCAN_FINE, Source, Stream, stream_answer, stream_fault,
+    FAULT_TEXT_BYTES, PREFIX_BYTES, SCAN_FINE, Source, Stream, stream_respond, stream_fault,
     stream_free, stream_header, stream_new, stream_prefix, stream_receive, stream_scan, stream_slim,
     stream_text,
 )
@@ -112,7 +112,7 @@ cdef class Streams(Responder):
         link_init(&self.changed, NULL)
         link_init(&self.postponed, NULL)
         link_init(&self.decompress_wait, NULL)
-        link_init(&self.answered, NULL)
+        link_init(&self.responded, NULL)
         link_init(&self.batched, NULL)
         link_init(&self.resting, NULL)
         link_init(&self.idle, NULL)
@@ -237,7 +237,7 @@ cdef class Streams(Responder):
         self.progress.moved_bytes += self.ready.size
         self.ready_bytes = self.ready.size
         buffer_free(&self.ready)
-        self.output_due = nghttp2_session_want_write(self.h2) or not link_alone(&self.answered)
+        self.output_due = nghttp2_session_want_write(self.h2) or not link_alone(&self.responded)
         return taken
 
     cdef int collect_output(self, size_t bytes_max) noexcept nogil:
@@ -248,8 +248,8 @@ cdef class Streams(Responder):
         collected.size = 0
         collected_bytes_max, collected_enough = bytes_max, False
         while collected.size < bytes_max and not collected_enough:
-            if not link_alone(&self.answered) and is_between_frames(self.h2):
-                if self.send_answered() == 0:
+            if not link_alone(&self.responded) and is_between_frames(self.h2):
+                if self.send_responses() == 0:
                     continue
                 size = -1
             else:
@@ -364,20 +364,20 @@ cdef class Streams(Responder):
                        size_t size) noexcept nogil:
         global collected_enough
         if (buffer_append(&collected, frame_header, 9) < 0
-                or buffer_append(&collected, stream.answer.data + stream.sent, size) < 0):
+                or buffer_append(&collected, stream.response.data + stream.sent, size) < 0):
             return NGHTTP2_ERR_CALLBACK_FAILURE
         stream.sent += size
         stream.moved_bytes += size
         self.progress.moved_bytes += size
         self.output_limit.unsent_bytes -= size
         count_unsent(self, stream)
-        if stream.sent == stream.answer.size:
+        if stream.sent == stream.response.size:
             stream.sent = 0
             if stream.source != NULL:
-                buffer_free(&stream.answer)     # it may be long until the next message
+                buffer_free(&stream.response)   # it may be long until the next message
                 stream.source.on_sent(stream.source)
             else:
-                buffer_recycle(&stream.answer)
+                buffer_recycle(&stream.response)
             count_memory(self, stream)
             # A stream of requests may get many responses that no task waits for.
             if stream.dispatched and not stream.finished and (stream.is_blocked or not stream.may_be_silent):
@@ -390,7 +390,7 @@ cdef class Streams(Responder):
     cdef int stream_closed(self, Stream *stream, bint failed) noexcept nogil:
         link_remove(&stream.live)
         link_remove(&stream.postponed)
-        link_remove(&stream.answered)
+        link_remove(&stream.responded)
         link_remove(&stream.window_wait)
         link_remove(&stream.decompress_wait)
         if self.incoming == stream:
@@ -399,9 +399,9 @@ cdef class Streams(Responder):
             self.latest = NULL
         stream.closed = True
         stream.failed = stream.failed or failed or not stream.finished
-        self.output_limit.reset_bytes += stream.answer.size - stream.sent
+        self.output_limit.reset_bytes += stream.response.size - stream.sent
         self.call_count -= 1
-        self.unanswered_count -= stream.ended
+        self.outstanding_count -= stream.ended
         self.held_bytes -= stream.counted_bytes
         self.endless_bytes -= stream.endless_bytes
         count_unsent(self, stream)
@@ -488,9 +488,9 @@ cdef class Streams(Responder):
 
     cdef int request_ended(self, Stream *stream) noexcept nogil:
         stream.ended = True
-        self.unanswered_count += 1
+        self.outstanding_count += 1
         if stream.finished:
-            if stream.sent < stream.answer.size:
+            if stream.sent < stream.response.size:
                 return 0
             # curl ends its request early after an error response, and then sleeps until it receives
             # anything. So send a PING.
@@ -546,8 +546,8 @@ cdef class Streams(Responder):
         self.notify(stream)
         return 0
 
-    cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
-                             const char *text) noexcept:
+    cdef void respond_to_pending(self, Stream *stream, const void *message, size_t size, int code,
+                                 const char *text) noexcept:
         # Sent uncompressed, since pending calls have small responses.
         cdef int failed
         stream.slot[0] = NULL
@@ -557,9 +557,9 @@ cdef class Streams(Responder):
         elif code:
             failed = send_grpc_error(self, stream, 200, code, text)
         else:
-            failed = stream_answer(stream, False, message, size)
+            failed = stream_respond(stream, False, message, size)
             stream.finished = True
-            self.output_limit.unsent_bytes += stream.answer.size
+            self.output_limit.unsent_bytes += stream.response.size
             count_memory(self, stream)
             if failed == 0:
                 self.submit_native(stream)
@@ -610,7 +610,7 @@ cdef class Streams(Responder):
         cdef Stream *stream
         if source.stream != NULL or not send_direct(self, source.id, messages, size):
             stream = self.make_active(source)
-            if (stream == NULL or buffer_append(&stream.answer, messages, size) < 0
+            if (stream == NULL or buffer_append(&stream.response, messages, size) < 0
                     or self.resume_data(stream) < 0):
                 return -1
             self.output_limit.unsent_bytes += size
@@ -663,16 +663,16 @@ cdef class Streams(Responder):
     cdef int forget_idle(self, Source *source) noexcept nogil:
         link_remove(&source.idle)
         self.call_count -= 1
-        self.unanswered_count -= 1
+        self.outstanding_count -= 1
         self.held_bytes -= IDLE_BYTES
         source.on_closed(source)
         return 0
 
     cdef int serve_batched(self) noexcept nogil:
-        return answer_batched(self)
+        return respond_to_batched(self)
 
     cdef int end_batch(self) noexcept nogil:
-        answer_batched(self)
+        respond_to_batched(self)
         if self.handler_asked:
             self.handler_asked = False
             self.handler.on_batch_end()
@@ -696,35 +696,36 @@ cdef class Streams(Responder):
 
     cdef void submit_native(self, Stream *stream) noexcept nogil:
         stream.response_begun = self.output_due = True
-        link_append(&self.answered, &stream.answered)
+        link_append(&self.responded, &stream.responded)
 
-    cdef int send_answered(self) noexcept nogil:
-        cdef Stream *stream = <Stream *>self.answered.after.owner
-        cdef int coding = stream.answer_coding if stream.is_compressed else 0
+    cdef int send_responses(self) noexcept nogil:
+        cdef Stream *stream = <Stream *>self.responded.after.owner
+        cdef int coding = stream.response_coding if stream.is_compressed else 0
         cdef const nghttp2_nv *headers = begin_headers(coding)
         cdef size_t count = begin_count(stream, coding)
-        link_remove(&stream.answered)
+        link_remove(&stream.responded)
         if not stream.grpc:
-            return self.send_answered_plain(stream)
-        if not take_answer(self.h2, stream.id, stream.answer.size):
+            return self.send_plain_response(stream)
+        if not take_response(self.h2, stream.id, stream.response.size):
             return self.submit(stream, headers, count, True)
-        if (encode_blocks(&self.answer_blocks, self.h2, headers, count) < 0
-                or write_answer(&collected, &self.answer_blocks, stream) < 0):
+        if (encode_blocks(&self.response_blocks, self.h2, headers, count) < 0
+                or write_response(&collected, &self.response_blocks, stream) < 0):
             return -1
-        return self.close_answered(stream)
+        return self.close_responded(stream)
 
-    cdef int send_answered_plain(self, Stream *stream) noexcept nogil:
-        cdef nghttp2_nv[ANSWER_HEADERS_MAX] headers
+    cdef int send_plain_response(self, Stream *stream) noexcept nogil:
+        cdef nghttp2_nv[RESPONSE_HEADERS_MAX] headers
         cdef size_t count = set_plain_headers(headers, &stream.trailers)
-        if not has_short_head(stream, count) or not take_answer(
-                self.h2, stream.id, stream.answer.size):
-            return self.submit(stream, headers, count, stream.answer.size > 0)
-        if write_plain_answer(&collected, &self.plain_indexes, self.h2, stream, headers, count) < 0:
+        if not has_short_head(stream, count) or not take_response(
+                self.h2, stream.id, stream.response.size):
+            return self.submit(stream, headers, count, stream.response.size > 0)
+        if write_plain_response(&collected, &self.plain_indexes, self.h2, stream, headers,
+                                count) < 0:
             return -1
-        return self.close_answered(stream)
+        return self.close_responded(stream)
 
-    cdef int close_answered(self, Stream *stream) noexcept nogil:
-        stream.sent = stream.answer.size
+    cdef int close_responded(self, Stream *stream) noexcept nogil:
+        stream.sent = stream.response.size
         self.progress.moved_bytes += stream.sent
         self.output_limit.unsent_bytes -= stream.sent
         return close_stream(self.h2, stream.id)
@@ -763,7 +764,7 @@ cdef class Streams(Responder):
             return True
         return ((self.input_closed or not nghttp2_session_want_read(self.h2))
                 and not nghttp2_session_want_write(self.h2)
-                and (link_alone(&self.answered) or not self.output_due))
+                and (link_alone(&self.responded) or not self.output_due))
 
     cdef bint can_respond(self) noexcept nogil:
         cdef Link *link = self.live.after
@@ -771,7 +772,8 @@ cdef class Streams(Responder):
         while link != &self.live:
             stream, link = <Stream *>link.owner, link.after
             if stream.ended and (stream.finished or stream.source == NULL) and (
-                    self.window_of(stream) > 0 or stream.finished and stream.sent == stream.answer.size):
+                    self.window_of(stream) > 0
+                    or stream.finished and stream.sent == stream.response.size):
                 return True
         return False
 

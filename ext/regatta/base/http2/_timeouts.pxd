@@ -11,7 +11,7 @@ from regatta.base.http2._stream cimport Stream
 cdef enum Timeout:
     IN_TIME = 0
     REQUEST_TIMEOUT = 1         # the peer does not continue its request
-    ANSWER_TIMEOUT = 2          # the peer does not read the response
+    RESPONSE_TIMEOUT = 2        # the peer does not read the response
     QUEUE_TIMEOUT = 3           # the call waits for other calls, whose responses are not read
 
 cdef struct Progress:           # of a connection; initially zero

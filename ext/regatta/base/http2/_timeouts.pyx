@@ -17,8 +17,8 @@ cdef enum:
 
 cdef double headers_s_max = limits.headers_s_max
 cdef double request_idle_s_max = limits.request_idle_s_max
-cdef double answer_idle_s_max = limits.answer_idle_s_max
-cdef double answer_idle_tight_s_max = limits.answer_idle_tight_s_max
+cdef double response_idle_s_max = limits.response_idle_s_max
+cdef double response_idle_tight_s_max = limits.response_idle_tight_s_max
 cdef double queue_s_max = limits.queue_s_max
 
 
@@ -30,7 +30,7 @@ cdef double progress_idle_s(Progress *progress, size_t held_bytes, double now) n
 
 
 cdef int phase_of(const Stream *stream) noexcept nogil:
-    if stream.finished or stream.sent < stream.answer.size:
+    if stream.finished or stream.sent < stream.response.size:
         return READER
     if not link_alone(&stream.window_wait) or not link_alone(&stream.postponed):
         return QUEUE
@@ -40,7 +40,7 @@ cdef int phase_of(const Stream *stream) noexcept nogil:
 
 
 cdef Timeout check_timeout(Stream *stream, double now, double progress_s, bint tight) noexcept nogil:
-    cdef size_t held = stream.answer.size - stream.sent + stream.body.size
+    cdef size_t held = stream.response.size - stream.sent + stream.body.size
     cdef int phase = phase_of(stream)
     cdef double idle_s
     if (phase != stream.phase or stream.marked_s == 0.0
@@ -49,11 +49,11 @@ cdef Timeout check_timeout(Stream *stream, double now, double progress_s, bint t
         return IN_TIME
     idle_s = now - stream.marked_s
     if phase == READER:
-        return ANSWER_TIMEOUT if idle_s >= (
-            answer_idle_tight_s_max if tight else answer_idle_s_max) else IN_TIME
+        return RESPONSE_TIMEOUT if idle_s >= (
+            response_idle_tight_s_max if tight else response_idle_s_max) else IN_TIME
     if phase == SENDER:
         return REQUEST_TIMEOUT if idle_s >= request_idle_s_max else IN_TIME
     if phase == QUEUE and (idle_s >= queue_s_max or (
-            idle_s >= answer_idle_s_max and now - progress_s >= answer_idle_s_max)):
+            idle_s >= response_idle_s_max and now - progress_s >= response_idle_s_max)):
         return QUEUE_TIMEOUT
     return IN_TIME

@@ -58,12 +58,13 @@ cdef int work_compress(WorkLimit *limit, const Stream *stream, Message *message)
     cdef size_t *packed_bytes = (
         &limit.packed_bytes if limit.shared == NULL else &limit.shared.packed_bytes)
     cdef int found
-    if (stream.answer_coding == 0 or message.size < PACKED_BYTES_MIN
+    if (stream.response_coding == 0 or message.size < PACKED_BYTES_MIN
             or packed_bytes[0] + message.size > PACKED_BYTES_MAX):
         return 0
     packed_bytes[0] += message.size
     compressed_message.size = 0
-    found = compress_message(stream.answer_coding, message.data, message.size, &compressed_message)
+    found = compress_message(stream.response_coding, message.data, message.size,
+                             &compressed_message)
     if found > 0:
         message.data, message.size = compressed_message.data, compressed_message.size
     return found

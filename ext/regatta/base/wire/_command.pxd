@@ -158,7 +158,7 @@ cdef struct Command:
     bint unless_held
     bint sets_origin
     bint counts_versions        # not encoded: set by whoever applies it to a key space
-    size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
+    size_t response_bytes_max   # limit for a transaction's responses; 0 for the default
     uint64_t time_ms            # start time of TTLs; for EXPIRE, the latest expiry time to delete
     int64_t by                  # amount to increment by
     bint has_source

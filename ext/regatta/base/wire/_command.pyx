@@ -78,7 +78,7 @@ cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
             elif field.number == COMMAND_PAIRS_MAX_FIELD:
                 command.pairs_max = field.value
             elif field.number == COMMAND_ANSWER_BYTES_MAX_FIELD:
-                command.answer_bytes_max = field.value
+                command.response_bytes_max = field.value
             elif field.number == COMMAND_CLOSES_TABLE_FIELD:
                 command.closes_table = field.value != 0
             elif field.number == COMMAND_TIME_FIELD:

@@ -12,7 +12,7 @@ from regatta_client._calls cimport Call, Session
 
 from urllib.parse import unquote
 
-from regatta_client.settings import answer_bytes_max
+from regatta_client.settings import response_bytes_max
 
 cdef enum:
     DIGITS = 12                     # digits of the number in a key
@@ -25,7 +25,7 @@ cdef class Tally:
     """The results of all requests. See the .pyi stub for its members."""
 
     cdef uint64_t[BUCKET_COUNT] buckets
-    cdef readonly uint64_t answered
+    cdef readonly uint64_t responded
     cdef readonly dict failures
 
     def __cinit__(self):
@@ -33,7 +33,7 @@ cdef class Tally:
 
     cdef void add(self, int64_t latency_ns) noexcept nogil:
         self.buckets[bucket_of(<uint64_t>max(latency_ns, 0))] += 1
-        self.answered += 1
+        self.responded += 1
 
     cdef int fail(self, str reason) except -1:
         if reason not in self.failures and len(self.failures) >= REASONS_MAX:
@@ -43,7 +43,7 @@ cdef class Tally:
 
     def latency_s(self, double share):
         cdef uint64_t seen = 0
-        cdef uint64_t wanted = max(<uint64_t>(self.answered * share), 1)
+        cdef uint64_t wanted = max(<uint64_t>(self.responded * share), 1)
         cdef uint32_t bucket = 0
         while bucket < BUCKET_COUNT and seen + self.buckets[bucket] < wanted:
             seen += self.buckets[bucket]
@@ -89,7 +89,7 @@ cdef class BusyClient(Session):
 
     def __init__(self, headers, Tally tally not None, templates, *, uint64_t key_count,
                  uint64_t seed, object clock_ns):
-        super().__init__(headers, answer_bytes_max)
+        super().__init__(headers, response_bytes_max)
         self.tally, self.clock_ns, self.templates = tally, clock_ns, list(templates)
         self.key_count, self.random_state = key_count, seed
         if key_count == 0 or not self.templates:

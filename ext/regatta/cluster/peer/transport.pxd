@@ -10,7 +10,7 @@ cdef class Transport:
     cdef readonly object own
     cdef public Py_ssize_t received_count
     cdef public object dropped_count
-    cdef public object answer_replica_set
+    cdef public object respond_to_replica_set
     cdef unsigned long long _node
     cdef object _replicas
     cdef object _tls

@@ -102,7 +102,7 @@ cdef class ReadyHandler:
     @cython.locals(first=Py_ssize_t)
     cdef void _take_results(self, ApplyTask work, list results) except *
     cdef void _continue_after_install(self, Replica replica, _Snapshot snapshot) except *
-    cdef void _answer(self, Replica replica, list entries, list results) except *
+    cdef void _acknowledge(self, Replica replica, list entries, list results) except *
     cdef void _check_latest(self, Replica replica, _Entry applied) except *
 
     @cython.locals(message=_Message)

@@ -174,10 +174,10 @@ cdef class NativeRest(NativeHandler):
                     and add_number(stream, "content-length", response_body.size) < 0)):
             return -1
         # *message* may be in the stream's buffer, so the buffers are exchanged last.
-        stream.answer, response_body = response_body, stream.answer
+        stream.response, response_body = response_body, stream.response
         buffer_recycle(&response_body)
         if text_equals(part(stream, stream.method), "HEAD"):
-            buffer_recycle(&stream.answer)
+            buffer_recycle(&stream.response)
         self.counts[stream.route * OUTCOME_COUNT + outcome] += 1
         return 0
 

@@ -224,7 +224,7 @@ cdef class Connection(Swept):
     @property
     def idle(self):
         if self.session is not None:
-            return self.session.streams.unanswered_count == 0
+            return self.session.streams.outstanding_count == 0
         return self.http1 is None or not self.http1.is_busy and self.http1.unsent.size == 0
 
     def displace(self):
@@ -295,7 +295,7 @@ cdef class Connection(Swept):
             self.count_written()
             if self.written_s == 0.0 or self.written_bytes + before // WRITTEN_SHARE < before:
                 self.written_s = now
-            elif now - self.written_s >= self.listener.answer_idle_s_max:
+            elif now - self.written_s >= self.listener.response_idle_s_max:
                 self.abort()
                 return 0
         if self.http1 is not None and not self.is_closing:
@@ -351,7 +351,7 @@ cdef class Connection(Swept):
             self.read_identity(first_bytes)
         elif first_bytes[0] == TLS_HANDSHAKE:
             self.listener.wrong_protocol.log_tls(self.peer)
-            self.write(self.listener.wrong_protocol.use_http_answer)
+            self.write(self.listener.wrong_protocol.use_http_response)
             self.transport.close()
         elif first_bytes.startswith(PREFACE):
             self.start_http2()
@@ -435,7 +435,7 @@ cdef class Connection(Swept):
 
     def close_transport(self):
         # A transport stays open while it has unsent bytes, even too few to pause writing.
-        self.start_timer(self.listener.answer_idle_s_max, self.abort)
+        self.start_timer(self.listener.response_idle_s_max, self.abort)
         self.transport.close()
 
     def flush_soon(self):

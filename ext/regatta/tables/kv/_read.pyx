@@ -8,7 +8,7 @@ from libc.string cimport memcmp, memcpy
 from regatta.base.clock cimport boot_ns, clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._handler cimport (
-    ANSWERED, BATCHED, FALLBACK, SET_ASIDE, NativeHandler, Reply, Responder, reply_lend,
+    RESPONDED, BATCHED, FALLBACK, SET_ASIDE, NativeHandler, Reply, Responder, reply_lend,
     reply_reserve, reply_shrink, reply_take_back,
 )
 from regatta.base.http2._stream cimport Stream
@@ -147,7 +147,7 @@ cdef class SessionRead:
     cdef void end(self, int code, const char *text) noexcept:
         if self.stream != NULL:
             self.handler.take(self.stream, False, status_code(code))
-            self.responder.answer_pending(self.stream, NULL, 0, code, text)
+            self.responder.respond_to_pending(self.stream, NULL, 0, code, text)
         self.responder = None
 
 
@@ -291,15 +291,15 @@ cdef class ReadHandler(NativeHandler):
             if self.confirm is None or iterates or request.query.range_end.size or reply.timeout_ns == 0:
                 return FALLBACK
             with gil:
-                return self.answer_when_confirmed(table.id, encoded.data[:encoded.size], reply)
+                return self.serve_when_confirmed(table.id, encoded.data[:encoded.size], reply)
         elif self.age_ns_max != 0 and self.may_be_old(table.id, encoded):
             return FALLBACK     # the router asks the leader first
         if request.query.range_end.size == 0:
             if not is_checked and self.add_to_batch(table, &request, iterates, reply):
                 return BATCHED
             stored_key(key_bytes, table.table_id, request.query.key, &key)
-            return self.answer_key(table, &request.query, request.revision, &key, iterates, reply)
-        return self.answer_range(table, &request.query, request.revision, iterates, reply)
+            return self.serve_key(table, &request.query, request.revision, &key, iterates, reply)
+        return self.serve_range(table, &request.query, request.revision, iterates, reply)
 
     cdef bint find_incarnation(self, uint64_t group, uint8_t *incarnation) noexcept nogil:
         cdef bint was_live = self.view.live
@@ -344,7 +344,7 @@ cdef class ReadHandler(NativeHandler):
             reply_shrink(reply)
             return FALLBACK
         self.txns.count_timed(OK, clock_ns() - (reply.stream.set_aside_ns or begun_ns))
-        return ANSWERED
+        return RESPONDED
 
     cdef int write_reads(self, const Named *table, Slice rest, Reply *reply) noexcept nogil:
         """Write the TxnResponse. Returns -1 if it is too large or a record cannot be read."""
@@ -395,7 +395,7 @@ cdef class ReadHandler(NativeHandler):
         self.budget.bytes_left -= size
         return True
 
-    cdef int answer_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
+    cdef int serve_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
         """Defer the response until the leader has confirmed that this node is up to date."""
         cdef SessionRead read = self.session_read(group, message)
         read.begun_ns = clock_ns()
@@ -452,12 +452,12 @@ cdef class ReadHandler(NativeHandler):
     cdef int take(self, const Stream *stream, bint iterates, int code) noexcept nogil:
         cdef void *calls = <void *>self.iterations if iterates else <void *>self.ranges
         if not stream.grpc:
-            return ANSWERED     # REST requests have their own metrics
+            return RESPONDED    # REST requests have their own metrics
         if stream.set_aside_ns:
             (<NativeCalls>calls).count_timed(code, clock_ns() - stream.set_aside_ns)
         else:
             (<NativeCalls>calls).count(code)
-        return ANSWERED
+        return RESPONDED
 
     cdef int reserve(self, Reply *reply, bint iterates, size_t size) except -1 nogil:
         if reply_reserve(reply, size) < 0:
@@ -504,24 +504,25 @@ cdef class ReadHandler(NativeHandler):
         key.mv_data, key.mv_size = call.key, call.lookup.key_size
         read_continue(self.view)
         if lookup_finish(&call.lookup, &self.view.pages):
-            outcome = self.answer_found(call.table, &call.query, call.revision, &key, call.lookup.value,
-                                        call.iterates, reply)
+            outcome = self.serve_found(call.table, &call.query, call.revision, &key,
+                                       call.lookup.value, call.iterates, reply)
         else:
-            outcome = self.answer_key(call.table, &call.query, call.revision, &key, call.iterates, reply)
+            outcome = self.serve_key(call.table, &call.query, call.revision, &key, call.iterates,
+                                     reply)
         reply.cost = read_cost(self.view, 0, reply.size)
         if outcome != FALLBACK:
             return outcome
         return self.wait_for_disk(ITERATE_PATH_SIZE if call.iterates else RANGE_PATH_SIZE, reply)
 
-    cdef int answer_key(self, const Named *table, const Query *query, uint64_t revision, MDB_val *key,
-                        bint iterates, Reply *reply) except -1 nogil:
+    cdef int serve_key(self, const Named *table, const Query *query, uint64_t revision,
+                       MDB_val *key, bint iterates, Reply *reply) except -1 nogil:
         cdef MDB_val value
         cdef int code = get(self.view.txn, self.view.environment.data, key, &value)
         if code == MDB_NOTFOUND:
             value.mv_data = NULL
         elif code != 0:
             return FALLBACK
-        return self.answer_found(table, query, revision, key, value, iterates, reply)
+        return self.serve_found(table, query, revision, key, value, iterates, reply)
 
     cdef inline Past past_of(self, const Named *table, uint64_t revision) noexcept nogil:
         """Return the state for reading at *revision*; its revision is 0 if nothing has changed since."""
@@ -539,8 +540,9 @@ cdef class ReadHandler(NativeHandler):
             value.mv_data, code = NULL, 0
         return code
 
-    cdef int answer_found(self, const Named *table, const Query *query, uint64_t revision,
-                          const MDB_val *key, MDB_val value, bint iterates, Reply *reply) except -1 nogil:
+    cdef int serve_found(self, const Named *table, const Query *query, uint64_t revision,
+                         const MDB_val *key, MDB_val value, bint iterates,
+                         Reply *reply) except -1 nogil:
         """Respond to a single-key read. *value* is the current record, with NULL data for none."""
         cdef Record record
         cdef uint8_t *at
@@ -561,8 +563,8 @@ cdef class ReadHandler(NativeHandler):
         reply.size = far_number_write(at, REVISION, revision or table.revision) - reply.data
         return self.take(reply.stream, iterates, OK)
 
-    cdef int answer_range(self, const Named *table, const Query *query, uint64_t revision,
-                          bint iterates, Reply *reply) except -1 nogil:
+    cdef int serve_range(self, const Named *table, const Query *query, uint64_t revision,
+                         bint iterates, Reply *reply) except -1 nogil:
         cdef Past past = self.past_of(table, revision)
         cdef MDB_cursor *cursor = NULL
         cdef Scan scan

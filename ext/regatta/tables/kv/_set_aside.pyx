@@ -36,7 +36,8 @@ cdef class WaitingCall(PageWaiter):
     cpdef int expire(self) except -1:
         if self.stream == NULL:
             return self.count(CANCELLED)
-        self.responder.answer_pending(self.stream, NULL, 0, self.timeout.status, self.timeout.text)
+        self.responder.respond_to_pending(self.stream, NULL, 0, self.timeout.status,
+                                          self.timeout.text)
         return self.count(status_code(self.timeout.status))
 
     cdef int count(self, int code) noexcept:

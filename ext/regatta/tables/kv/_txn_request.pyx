@@ -36,7 +36,7 @@ LISTS[:] = ["compare", "success", "failure"]
 
 cdef uint64_t page_bytes_max = limits.page_bytes_max
 cdef uint64_t pair_bytes_max = limits.key_bytes_max + limits.value_bytes_max
-cdef uint64_t answer_bytes_max = limits.txn_answer_bytes_max
+cdef uint64_t response_bytes_max = limits.txn_response_bytes_max
 cdef int64_t fields_max = limits.request_fields_max
 
 
@@ -162,14 +162,14 @@ cdef class TxnBytes:
         return self.write.adds_data
 
     @property
-    def answer_bytes_max(self):
+    def response_bytes_max(self):
         cdef uint64_t success
-        if not self.write.answers_pairs:
+        if not self.write.returns_pairs:
             return 0
-        success = self.answer_bytes(TXN_COMPARE_FIELD + 2)
-        return min(max(success, self.answer_bytes(TXN_FAILURE_FIELD + 1)), answer_bytes_max)
+        success = self.response_bytes(TXN_COMPARE_FIELD + 2)
+        return min(max(success, self.response_bytes(TXN_FAILURE_FIELD + 1)), response_bytes_max)
 
-    cdef uint64_t answer_bytes(self, uint64_t number) noexcept:
+    cdef uint64_t response_bytes(self, uint64_t number) noexcept:
         cdef Slice rest = self.write.message, part
         cdef Operation operation
         cdef uint64_t found = 0
@@ -223,20 +223,20 @@ cdef class TxnBytes:
     def is_new(self):
         return self.write.is_new
 
-    def bound_answer(self, uint64_t bytes_max):
-        if self.write.answers_pairs:
-            self.write.answer_bytes_max = bytes_max
+    def limit_response(self, uint64_t bytes_max):
+        if self.write.returns_pairs:
+            self.write.response_bytes_max = bytes_max
 
     def txn(self):
         return encode_txn(&self.write)
 
 
-def txn_answer(bytes head not None, bytes result not None):
+def txn_response(bytes head not None, bytes result not None):
     cdef Slice responses = slice_of(result)
     return with_renumbered_fields(head, responses, RESPONSES_MOVE, 1)
 
 
-def delete_answer(bytes head not None, bytes result not None):
+def delete_response(bytes head not None, bytes result not None):
     cdef Slice rest = slice_of(result), response, deletion
     if (next_message(&rest, 1, &response) == 1
             and next_message(&response, OP_DELETE, &deletion) == 1):
@@ -247,13 +247,13 @@ def delete_answer(bytes head not None, bytes result not None):
 cdef bytes with_renumbered_fields(bytes head, Slice message, int by, uint64_t number_max):
     """Return *head* and the fields up to *number_max*, with *by* added to their numbers."""
     cdef Py_ssize_t head_size = PyBytes_GET_SIZE(head)
-    cdef bytes answer = PyBytes_FromStringAndSize(NULL, head_size + message.size)
-    cdef uint8_t *start = <uint8_t *>PyBytes_AS_STRING(answer)
+    cdef bytes response = PyBytes_FromStringAndSize(NULL, head_size + message.size)
+    cdef uint8_t *start = <uint8_t *>PyBytes_AS_STRING(response)
     cdef uint8_t *end
     memcpy(start, PyBytes_AS_STRING(head), head_size)
     with nogil:
         end = fields_move(start + head_size, message, by, number_max)
-    return answer if end - start == PyBytes_GET_SIZE(answer) else answer[:end - start]
+    return response if end - start == PyBytes_GET_SIZE(response) else response[:end - start]
 
 
 cdef uint8_t *fields_move(uint8_t *at, Slice rest, int by, uint64_t number_max) noexcept nogil:

@@ -7,7 +7,7 @@ from libc.string cimport memcmp
 from regatta.base.clock cimport clock_ns
 from regatta.base.http2._grpc cimport NO_TIMEOUT
 from regatta.base.http2._handler cimport (
-    ANSWERED, FALLBACK, PENDING, NativeHandler, Reply, Responder,
+    RESPONDED, FALLBACK, PENDING, NativeHandler, Reply, Responder,
 )
 from regatta.base.http2._stream cimport Stream
 from regatta.base.measure._native_counters cimport NativeCalls
@@ -41,7 +41,7 @@ cdef enum:
     TOUCH_PATH_SIZE = 20
     INCREMENT_PATH_SIZE = 24
     WITH_TTL_PATH_SIZE = 31
-    ANSWER_SIZE_MAX = HEADER_SIZE_MAX + 16  # the header and one numeric field
+    RESPONSE_SIZE_MAX = HEADER_SIZE_MAX + 16  # the header and one numeric field
 
 cdef const char *PUT_PATH = "/regatta.v1.KV/Put"
 cdef const char *TXN_PATH = "/regatta.v1.KV/Txn"
@@ -97,10 +97,11 @@ cdef int64_t write_work_us(const Write *write) noexcept nogil:
 
 cdef uint64_t deleted_pairs(bytes result) noexcept:
     """Return the number of deleted keys in a CommandResult."""
-    cdef Slice rest, answer, deletion
+    cdef Slice rest, response, deletion
     cdef Field field
     rest.data, rest.size = <const uint8_t *>PyBytes_AS_STRING(result), len(result)
-    if next_message(&rest, 1, &answer) == 1 and next_message(&answer, OP_DELETE, &deletion) == 1:
+    if (next_message(&rest, 1, &response) == 1
+            and next_message(&response, OP_DELETE, &deletion) == 1):
         while field_next(&deletion, &field) == 1:
             if field.number == 1 and field.kind == KIND_VARINT:
                 return field.value
@@ -156,16 +157,16 @@ cdef class SessionWrite(PendingWrite):
         if code != 0:
             self.end(NULL, 0, code, PyBytes_AS_STRING(payload))
             return 0
-        if self.write_answer(failure_branch, payload) < 0:
+        if self.write_response(failure_branch, payload) < 0:
             self.end(NULL, 0, RESPONSE_LOST, NO_MEMORY)
         else:
             self.end(made.data, made.size, OK, NULL)
         buffer_recycle(&made)
         return 0
 
-    cdef int write_answer(self, bint failure_branch, bytes payload) noexcept:
+    cdef int write_response(self, bint failure_branch, bytes payload) noexcept:
         """Append the response to *made*. Returns -1 if memory runs out."""
-        cdef uint8_t[ANSWER_SIZE_MAX] head
+        cdef uint8_t[RESPONSE_SIZE_MAX] head
         cdef Slice result = Slice(<const uint8_t *>PyBytes_AS_STRING(payload), len(payload))
         cdef uint64_t revision = result_revision(result, self.index) if result.size else self.index
         cdef uint8_t *at = header_write(head, self.group, self.handler.node, revision,
@@ -196,14 +197,14 @@ cdef class SessionWrite(PendingWrite):
                  PyBytes_AS_STRING(too_late if is_dropped else too_late_to_tell))
         return OVER
 
-    cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
+    cdef void end(self, const uint8_t *response, size_t size, int code, const char *text) noexcept:
         if self.ended:
             return
         self.ended = True
         if self.stream == NULL:
             code = CANCELLED
         else:
-            self.responder.answer_pending(self.stream, answer, size, code, text)
+            self.responder.respond_to_pending(self.stream, response, size, code, text)
         self.responder = None
         self.calls.end_pending(status_code(code), clock_ns() - self.begun_ns)
 
@@ -298,7 +299,7 @@ cdef class WriteHandler(NativeHandler):
             return FALLBACK     # the router returns the error
         if write.operations > self.txn_operations_max:
             return FALLBACK     # the router returns the error
-        if write.answers_pairs:
+        if write.returns_pairs:
             return FALLBACK     # the router reserves memory for large responses
         if reply.timeout_ns == 0:
             return FALLBACK     # the deadline has passed: the router returns the error
@@ -348,7 +349,7 @@ cdef class WriteHandler(NativeHandler):
             reply.status, reply.message = TOO_MANY_WRITES, PyBytes_AS_STRING(too_busy)
             calls.begin_pending()
             calls.end_pending(UNAVAILABLE, 0)
-            return ANSWERED
+            return RESPONDED
         if taken == NO_ROOM:
             return FALLBACK     # the router returns the error, and logs it
         kept = SessionWrite.__new__(SessionWrite)
@@ -387,4 +388,4 @@ cdef class WriteHandler(NativeHandler):
         reply.status, reply.message = status_of(error), PyBytes_AS_STRING(self.refusal)
         calls.begin_pending()
         calls.end_pending(error.code, 0)
-        return ANSWERED
+        return RESPONDED

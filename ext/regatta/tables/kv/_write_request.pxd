@@ -35,7 +35,7 @@ cdef struct Write:              # a request; borrows the message's bytes
     Slice key
     Slice value
     Slice range_end
-    bint answers_pairs          # prev_kv is set; for a transaction: an operation may return pairs
+    bint returns_pairs          # prev_kv is set; for a transaction: an operation may return pairs
     bint count
     uint64_t pairs_max          # maximum keys per step of a DeleteRange; 0 for no limit
     bint adds_data              # may increase the size of the data
@@ -54,7 +54,7 @@ cdef struct Write:              # a request; borrows the message's bytes
     size_t operations           # for a transaction: number of operations and comparisons
     Slice message               # for a transaction: the whole request
     size_t txn_size             # size of the encoded Txn
-    uint64_t answer_bytes_max   # for a transaction: response size limit; 0 for the default
+    uint64_t response_bytes_max  # for a transaction: response size limit; 0 for the default
     uint64_t read_revision      # for a transaction: the revision or time to read, or 0
     int64_t read_time_ms
     uint64_t change_id

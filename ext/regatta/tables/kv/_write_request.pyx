@@ -95,7 +95,7 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
                 write.change_id = field.value
         elif field.kind == KIND_VARINT:
             if field.number == 4:
-                write.answers_pairs = field.value != 0
+                write.returns_pairs = field.value != 0
             elif field.number == 5 and deletes:
                 write.count = field.value != 0
             elif field.number == TTL_FIELD and not deletes:
@@ -166,7 +166,7 @@ cdef int _add_operation(Slice message, Write *write) noexcept nogil:
         write.has_ttl = write.has_ttl or operation.ttl_ms > 0
         write.is_new = write.is_new or operation.ttl_ms > 0 or operation.keeps_deadline
     if operation.type == OP_RANGE or operation.prev_kv:
-        write.answers_pairs = True
+        write.returns_pairs = True
     if operation.type != OP_RANGE:
         write.reads_only = False
     if operation.type != OP_NONE and operation.type != OP_RANGE:
@@ -313,7 +313,7 @@ cdef bytes encode_command(const Write *write):
     cdef uint8_t *at
     if write.kind == WRITE_TXN:
         size += number_size(COMMAND_TXN) + message_field_size(write.txn_size)
-        size += far_number_size(write.answer_bytes_max) + far_number_size(txn_time(write))
+        size += far_number_size(write.response_bytes_max) + far_number_size(txn_time(write))
     else:
         size += _single_size(write)
     command = PyBytes_FromStringAndSize(NULL, size + stamp_size(write.written_ms, write.author))
@@ -325,7 +325,7 @@ cdef bytes encode_command(const Write *write):
         at = head_write(at, 7, write.txn_size)
         _txn_write(at, write.message, write.txn_size)
         at = far_number_write(at + write.txn_size, COMMAND_ANSWER_BYTES_MAX_FIELD,
-                              write.answer_bytes_max)
+                              write.response_bytes_max)
         at = far_number_write(at, COMMAND_TIME_FIELD, txn_time(write))
         far_number_write(at, COMMAND_CHANGE_ID_FIELD, write.change_id)
     else:
@@ -370,7 +370,7 @@ cdef inline uint64_t _counter_time(const Write *write) noexcept nogil:
 
 
 cdef size_t _single_size(const Write *write) noexcept nogil:
-    cdef size_t size = message_field_size(_pair_size(write)) + number_size(write.answers_pairs)
+    cdef size_t size = message_field_size(_pair_size(write)) + number_size(write.returns_pairs)
     if write.kind == WRITE_PUT:
         return size
     # A delete always encodes range_end, even if it is empty.
@@ -392,7 +392,7 @@ cdef void _single_write(uint8_t *at, const Write *write) noexcept nogil:
         at = head_write(at, 8, 0)   # an optional field that is set to an empty value
     else:
         at = bytes_write(at, 8, write.range_end.data, write.range_end.size)
-    at = number_write(at, 9, write.answers_pairs)
+    at = number_write(at, 9, write.returns_pairs)
     at = number_write(at, 11, write.count)
     at = far_number_write(at, COMMAND_PAIRS_MAX_FIELD, write.pairs_max)
     at = far_number_write(at, COMMAND_TIME_FIELD, _counter_time(write))
@@ -442,7 +442,7 @@ cdef class SingleWrite:
 
     @property
     def empties(self):
-        return (not self.write.answers_pairs and is_zero(self.write.key)
+        return (not self.write.returns_pairs and is_zero(self.write.key)
                 and is_zero(self.write.range_end))
 
     def check(self):

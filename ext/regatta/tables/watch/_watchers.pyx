@@ -495,7 +495,7 @@ cdef class Watchers:
 
 cdef inline size_t unsent_bytes(const Source *source) noexcept nogil:
     """Return the size of the messages that the client has not read yet."""
-    return 0 if source.stream == NULL else source.stream.answer.size - source.stream.sent
+    return 0 if source.stream == NULL else source.stream.response.size - source.stream.sent
 
 
 cdef inline Watcher *first_of(Feed *feed) noexcept nogil:

@@ -1,7 +1,7 @@
 // Requests to the node, with the user's token if the node requires one.
 
 const place = "regatta-token";
-const answer_ms_max = 25_000; // longer than the node's own timeout
+const response_ms_max = 25_000; // longer than the node's own timeout
 
 // Whether the node is responding, and when it last did. Dispatches "change" when the former changes.
 export const contact = Object.assign(new EventTarget(), { heard: new Date(), problem: "" });
@@ -20,7 +20,7 @@ export class CallError extends Error {
   }
 }
 
-export async function call(route, fields = {}, wait_ms = answer_ms_max) {
+export async function call(route, fields = {}, wait_ms = response_ms_max) {
   for (;;) {
     const token = sessionStorage.getItem(place);
     const { status, text } = await send(route, fields, token, wait_ms);

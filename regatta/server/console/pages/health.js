@@ -9,7 +9,7 @@ import { name } from "./marks.js";
 import { quotaWarnings } from "./quotas.js";
 
 const every_ms = 2000;
-const answer_ms_max = 5000; // after this, the displayed state counts as stale
+const response_ms_max = 5000; // after this, the displayed state counts as stale
 const old_ms = 10_000; // older state dates from before the window was hidden or the machine slept
 const certificate_days_min = 30;
 
@@ -28,7 +28,7 @@ export function watch() {
   document.addEventListener("visibilitychange", draw);
   const look = async () => {
     try {
-      health.now = await call("health", {}, answer_ms_max);
+      health.now = await call("health", {}, response_ms_max);
       connection.client = health.now.client;
       health.refusal = "";
     } catch (error) {

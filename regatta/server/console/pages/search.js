@@ -44,11 +44,11 @@ export function search({ table, prefix, text, all, onlook, onopen }) {
     try {
       do {
         const fields = { table: toBase64(table), prefix: toBase64(prefix), text, after: toBase64(after) };
-        const answer = await call("search", fields);
+        const response = await call("search", fields);
         if (searched && !list.element.isConnected) return; // the user has navigated away
-        found.push(...answer.keys.map((key) => ({ key: fromBase64(key) })));
-        searched += answer.searched_count;
-        after = fromBase64(answer.after);
+        found.push(...response.keys.map((key) => ({ key: fromBase64(key) })));
+        searched += response.searched_count;
+        after = fromBase64(response.after);
         isComplete = !after.length;
         draw();
       } while (after.length && !isStopped && found.length < enough);

@@ -90,8 +90,8 @@ export class Tree {
     const { level, prefix, after } = page;
     const fields = { table: this.table, prefix, separator: this.separator, after };
     for (const [name, bytes] of Object.entries(fields)) fields[name] = toBase64(bytes);
-    const answer = await call("keys", fields);
-    const rows = answer.entries.map(([key, revision, keyCount, hasMore]) => ({
+    const response = await call("keys", fields);
+    const rows = response.entries.map(([key, revision, keyCount, hasMore]) => ({
       kind: keyCount ? "folder" : "key",
       level,
       prefix,
@@ -102,7 +102,7 @@ export class Tree {
       isOpen: false,
       page,
     }));
-    if (answer.after) rows.push({ kind: "more", level, prefix, after: fromBase64(answer.after), page });
+    if (response.after) rows.push({ kind: "more", level, prefix, after: fromBase64(response.after), page });
     return rows;
   }
 
@@ -154,8 +154,8 @@ const parted = { "/": /\//, ":": /^[^\d:@][^:@]*:/, ".": /^[a-z_][\w-]*(\.[\w-]+
 
 // Returns the separator that most keys in a sample use, or "" if there is none.
 export async function guessSeparator(table, prefix) {
-  const answer = await call("keys", { table: toBase64(table), prefix: toBase64(prefix), limit: 100 });
-  const names = answer.entries.map(([key]) => nameText(fromBase64(key)));
+  const response = await call("keys", { table: toBase64(table), prefix: toBase64(prefix), limit: 100 });
+  const names = response.entries.map(([key]) => nameText(fromBase64(key)));
   const isParted = ([separator, pattern]) => {
     const found = names.filter((name) => pattern.test(name));
     // A dot counts as a separator only if the folders would contain several keys each.

@@ -9,11 +9,11 @@ from google.protobuf.message import Message
 LINES_MAX = 40
 
 
-def describe(answer: object, as_one_line: bool = True) -> str:
+def describe(response: object, as_one_line: bool = True) -> str:
     """Return a message or an error as text, with long strings shortened."""
-    if not isinstance(answer, Message):
-        return str(answer)
-    text = text_format.MessageToString(answer, as_one_line=as_one_line)
+    if not isinstance(response, Message):
+        return str(response)
+    text = text_format.MessageToString(response, as_one_line=as_one_line)
     return re.sub(r'"(?:[^"\\]|\\.)*"', _shorten, text) or "(empty)"
 
 
@@ -23,7 +23,7 @@ def _shorten(match: re.Match[str]) -> str:
 
 
 def contrast(expected: object, found: object) -> str:
-    """Return the lines in which two answers differ: the model's with -, the server's with +."""
+    """Return the lines in which two responses differ: the model's with -, the server's with +."""
     if type(expected) is not type(found):
         return f"- {describe(expected)[:500]}\n+ {describe(found)[:500]}"
     sides = (describe(each, as_one_line=False).splitlines() for each in (expected, found))

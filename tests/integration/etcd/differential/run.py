@@ -1,4 +1,4 @@
-"""Sends the same random calls to the model and to servers, and compares the answers.
+"""Sends the same random calls to the model and to servers, and compares the responses.
 
 Servers that all agree with the model agree with each other.
 """
@@ -119,7 +119,7 @@ class Run:
                 streams.notify()
         self._compare(method, request, expected)
         if isinstance(expected, rpc.LeaseGrantResponse) and expected.TTL < LONG_TTL_S:
-            # The lease may have expired already, so the answers are not compared.
+            # The lease may have expired already, so the responses are not compared.
             revocation = rpc.LeaseRevokeRequest(ID=expected.ID)
             revoked = model.call("lease_revoke", revocation)
             for server in self._servers:
@@ -193,16 +193,16 @@ class Run:
         return kind, "both sides"
 
 
-def _outcome(answer) -> str:
-    if isinstance(answer, Refusal):
-        return answer.text.removeprefix("etcdserver: ")
-    if isinstance(answer, rpc.TxnResponse):
-        is_nested = any(each.HasField("response_txn") for each in answer.responses)
-        return ("success" if answer.succeeded else "failure") + " branch" + ", nested" * is_nested
-    if isinstance(answer, rpc.RangeResponse):
-        return "cut by the limit" if answer.more else "ok" if answer.kvs else "no pairs"
-    if isinstance(answer, rpc.DeleteRangeResponse):
-        return ("no pairs", "one pair", "several pairs")[min(answer.deleted, 2)]
-    if isinstance(answer, rpc.LeaseKeepAliveResponse | rpc.LeaseTimeToLiveResponse):
-        return "ok" if answer.TTL > 0 else "unknown lease"
+def _outcome(response) -> str:
+    if isinstance(response, Refusal):
+        return response.text.removeprefix("etcdserver: ")
+    if isinstance(response, rpc.TxnResponse):
+        is_nested = any(each.HasField("response_txn") for each in response.responses)
+        return ("success" if response.succeeded else "failure") + " branch" + ", nested" * is_nested
+    if isinstance(response, rpc.RangeResponse):
+        return "cut by the limit" if response.more else "ok" if response.kvs else "no pairs"
+    if isinstance(response, rpc.DeleteRangeResponse):
+        return ("no pairs", "one pair", "several pairs")[min(response.deleted, 2)]
+    if isinstance(response, rpc.LeaseKeepAliveResponse | rpc.LeaseTimeToLiveResponse):
+        return "ok" if response.TTL > 0 else "unknown lease"
     return "ok"

@@ -1,4 +1,4 @@
-"""Random calls get the same answers from etcd, from Regatta, and from the model of etcd."""
+"""Random calls get the same responses from etcd, from Regatta, and from the model of etcd."""
 
 import pytest
 

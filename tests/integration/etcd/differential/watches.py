@@ -65,7 +65,7 @@ class Receiver:
         self._patience_s = patience_s
         self._responses: queue.SimpleQueue[object] = queue.SimpleQueue()
         self._reply: rpc.WatchResponse | None = None  # due for a create or cancel request
-        self._progress_requests = 0  # those that may still be answered
+        self._progress_requests = 0  # those that may still get a response
         self._progress_feeds: list[Feed] = []  # those that existed at the last such request
         self._progress = 0
         threading.Thread(target=self._read, daemon=True).start()
@@ -286,7 +286,7 @@ class Streams:
         request = rpc.WatchRequest(cancel_request={"watch_id": watch_id})
         watch = self.watches.pop(watch_id, None)
         if watch is None:
-            self._send_unanswered(request)
+            self._send_without_response(request)
             return "unknown ID"
         reply = rpc.WatchResponse(header=self._model.header(), watch_id=watch_id, canceled=True)
         for receiver in self._receivers:
@@ -297,10 +297,10 @@ class Streams:
 
     def send_empty_request(self) -> str:
         """Send a request of no kind."""
-        self._send_unanswered(rpc.WatchRequest())
+        self._send_without_response(rpc.WatchRequest())
         return "ignored"
 
-    def _send_unanswered(self, request: rpc.WatchRequest) -> None:
+    def _send_without_response(self, request: rpc.WatchRequest) -> None:
         for receiver in self._receivers:
             receiver.stream.send(request)
         # Requests are served in order, so the refusal shows that this one has been served.
@@ -330,7 +330,7 @@ class Streams:
             if feeds and all(not f.watch.is_compacted and f.start_number <= newest for f in feeds):
                 tolerate("future start")
                 receiver.allow_progress()
-        self._send_unanswered(rpc.WatchRequest(progress_request={}))
+        self._send_without_response(rpc.WatchRequest(progress_request={}))
         return "ignored"
 
     def drain(self) -> None:

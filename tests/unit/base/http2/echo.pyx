@@ -6,7 +6,7 @@ from libc.string cimport memcmp, memcpy, memset
 
 from regatta.base.http2._call cimport Call, release_stream, take_stream
 from regatta.base.http2._handler cimport (
-    FALLBACK, PENDING, BATCHED, ANSWERED, NativeHandler, Reply, reply_reserve,
+    FALLBACK, PENDING, BATCHED, RESPONDED, NativeHandler, Reply, reply_reserve,
 )
 from regatta.base.http2._memory cimport block_memory
 from regatta.base.http2._nghttp2_h cimport nghttp2_mem
@@ -29,9 +29,9 @@ cdef class Pending:
     def gone(self):
         return self.stream == NULL
 
-    def answer(self, bytes message=b"", int code=0, bytes text=b""):
+    def respond(self, bytes message=b"", int code=0, bytes text=b""):
         assert self.stream != NULL
-        self.streams.answer_pending(self.stream, <char *>message, len(message), code, text)
+        self.streams.respond_to_pending(self.stream, <char *>message, len(message), code, text)
 
 
 cdef class Echo(NativeHandler):
@@ -82,24 +82,24 @@ cdef class Echo(NativeHandler):
                 return FALLBACK
             memcpy(reply.data, reply.authorization, reply.authorization_size)
             reply.size = reply.authorization_size
-            return ANSWERED
+            return RESPONDED
         if message_size == 8 and memcmp(message, b"!pending", 8) == 0:
             with gil:
                 return self.leave_pending(reply)
         if message_size == 6 and memcmp(message, b"!error", 6) == 0:
             reply.status = 5
             reply.message = b"100% gone"
-            return ANSWERED
+            return RESPONDED
         if message_size == 6 and memcmp(message, b"!r", 2) == 0:
             memcpy(&size, message + 2, 4)
             reply_reserve(reply, size)
             memset(reply.data, c"r", size)
             reply.size = size
-            return ANSWERED
+            return RESPONDED
         reply_reserve(reply, message_size)
         memcpy(reply.data, message, message_size)
         reply.size = message_size
-        return ANSWERED
+        return RESPONDED
 
     cdef int leave_pending(self, Reply *reply) except -1:
         cdef Pending call = Pending.__new__(Pending)

@@ -54,6 +54,6 @@ def test_client_may_ping_after_each_response() -> None:
             p.calls[-1].send_message(b"answer")
             p.calls[-1].finish()
             p.exchange()
-            assert p.answers[stream].messages == [b"answer"]
+            assert p.responses[stream].messages == [b"answer"]
             ping(p, 100.0 + number)
         assert goaways(p) == []

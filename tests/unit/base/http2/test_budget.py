@@ -57,8 +57,8 @@ def test_memory_is_released_however_call_ends(echo: ModuleType) -> None:
                 call.respond(200, [], b"answer")
         p.exchange()
         assert p.session.call_count == 2
-        for stream, answer in p.answers.items():
-            if not answer.closed:
+        for stream, response in p.responses.items():
+            if not response.closed:
                 p.client.reset_stream(stream)
         p.exchange()
         assert p.session.held_bytes == 0
@@ -80,7 +80,7 @@ def test_native_call_drops_large_headers(echo: ModuleType) -> None:
         assert (b"x-short", b"kept") in call.headers
         call.finish()
         p.exchange()
-        assert p.answers[stream].status == 0
+        assert p.responses[stream].status == 0
 
 
 def test_oversized_header_list_uses_no_memory() -> None:
@@ -88,7 +88,7 @@ def test_oversized_header_list_uses_no_memory() -> None:
         large = [(b"x-%d" % n, b"v" * 3000) for n in range(6)]
         streams = [p.send(b"", [*ECHO, *large], end=False) for _ in range(50)]
         p.exchange()
-        assert all(p.answers[stream].headers[b":status"] == b"431" for stream in streams)
+        assert all(p.responses[stream].headers[b":status"] == b"431" for stream in streams)
         assert p.session.held_bytes < 50 * 4 * KIB
 
 
@@ -107,9 +107,9 @@ def test_unfinished_requests_are_limited_per_connection(echo: ModuleType) -> Non
         streams = [p.send(frame(bytes(60_000))[:-1], ECHO, end=False) for _ in range(900)]
         p.exchange()
         assert p.session.held_bytes < limits.connection_received_bytes_max + MIB
-        refused = [stream for stream in streams if p.answers[stream].closed]
+        refused = [stream for stream in streams if p.responses[stream].closed]
         assert 300 < len(refused) < 500
-        assert {p.answers[stream].status for stream in refused} == {Code.RESOURCE_EXHAUSTED}
+        assert {p.responses[stream].status for stream in refused} == {Code.RESOURCE_EXHAUSTED}
         # The other requests can be completed, which frees their memory.
         for stream in set(streams) - set(refused):
             p.client.send_data(stream, b"\0", end_stream=True)

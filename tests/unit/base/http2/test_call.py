@@ -15,12 +15,12 @@ ECHO = request_headers(b"/test/Echo")
 def test_native_handler_serves_unary_call(echo: ModuleType) -> None:
     handler = echo.Echo()
     with peer(handler) as p:
-        answer = p.ask(frame(b"hello"), ECHO)
-        assert answer.headers == {b":status": b"200", b"content-type": b"application/grpc"}
-        assert answer.messages == [b"hello"]
-        assert answer.trailers == {b"grpc-status": b"0"}
-        assert answer.closed
-        assert answer.reset_code is None
+        response = p.ask(frame(b"hello"), ECHO)
+        assert response.headers == {b":status": b"200", b"content-type": b"application/grpc"}
+        assert response.messages == [b"hello"]
+        assert response.trailers == {b"grpc-status": b"0"}
+        assert response.closed
+        assert response.reset_code is None
         assert p.calls == []
         assert handler.call_count == 1
 
@@ -54,10 +54,10 @@ def test_native_handler_returns_empty_message(echo: ModuleType) -> None:
 
 def test_native_handler_returns_error_without_body(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(frame(b"!error"), ECHO)
-        assert (answer.status, answer.message) == (5, b"100%25 gone")
-        assert answer.body == b""
-        assert answer.trailers == {}
+        response = p.ask(frame(b"!error"), ECHO)
+        assert (response.status, response.message) == (5, b"100%25 gone")
+        assert response.body == b""
+        assert response.trailers == {}
 
 
 def test_native_handler_exception_fails_only_one_call(
@@ -68,8 +68,8 @@ def test_native_handler_exception_fails_only_one_call(
     with peer(echo.Echo()) as p:
         broken, whole = p.send(frame(b"!raise"), ECHO), p.send(frame(b"hello"), ECHO)
         p.exchange()
-        assert (p.answers[broken].status, p.answers[broken].message) == (13, b"internal error")
-        assert p.answers[whole].messages == [b"hello"]
+        assert (p.responses[broken].status, p.responses[broken].message) == (13, b"internal error")
+        assert p.responses[whole].messages == [b"hello"]
     assert len(reported) == 1
 
 
@@ -82,7 +82,7 @@ def test_declined_call_reaches_python_complete(echo: ModuleType) -> None:
         assert call.next_message() == b"!decline"
         call.finish(12, "not here")
         p.exchange()
-        assert p.answers[stream].status == 12
+        assert p.responses[stream].status == 12
 
 
 @pytest.mark.parametrize("body", [b"", frame(b"one") + frame(b"two")], ids=["none", "two"])
@@ -126,11 +126,11 @@ def test_unary_call_in_python() -> None:
         call.send_message(b"world")
         call.finish()
         p.exchange()
-        answer = p.answers[stream]
-        assert answer.headers == {b":status": b"200", b"content-type": b"application/grpc"}
-        assert answer.messages == [b"world"]
-        assert answer.trailers == {b"grpc-status": b"0"}
-        assert answer.reset_code is None
+        response = p.responses[stream]
+        assert response.headers == {b":status": b"200", b"content-type": b"application/grpc"}
+        assert response.messages == [b"world"]
+        assert response.trailers == {b"grpc-status": b"0"}
+        assert response.reset_code is None
         assert not call.cancelled
 
 
@@ -142,14 +142,14 @@ def test_server_stream_ends_with_status_text_and_trailers() -> None:
         for number in range(3):
             call.send_message(b"piece %d" % number)
             p.exchange()
-        assert p.answers[stream].messages == [b"piece 0", b"piece 1", b"piece 2"]
+        assert p.responses[stream].messages == [b"piece 0", b"piece 1", b"piece 2"]
         call.finish(9, "50 % done\nzwölf", [(b"x-more", b"yes")])
         p.exchange()
-        answer = p.answers[stream]
-        assert answer.status == 9
-        assert answer.message == b"50 %25 done%0Azw%C3%B6lf"
-        assert answer.trailers[b"x-more"] == b"yes"
-        assert answer.closed
+        response = p.responses[stream]
+        assert response.status == 9
+        assert response.message == b"50 %25 done%0Azw%C3%B6lf"
+        assert response.trailers[b"x-more"] == b"yes"
+        assert response.closed
 
 
 def test_stream_without_messages_is_trailers_only() -> None:
@@ -158,10 +158,10 @@ def test_stream_without_messages_is_trailers_only() -> None:
         p.exchange()
         p.calls[0].finish(trailers=[(b"x-more", b"yes")])
         p.exchange()
-        answer = p.answers[stream]
-        assert (answer.status, answer.message) == (0, b"")
-        assert answer.headers[b"x-more"] == b"yes"
-        assert (answer.body, answer.trailers) == (b"", {})
+        response = p.responses[stream]
+        assert (response.status, response.message) == (0, b"")
+        assert response.headers[b"x-more"] == b"yes"
+        assert (response.body, response.trailers) == (b"", {})
 
 
 def test_client_stream_is_read_message_by_message() -> None:
@@ -183,7 +183,7 @@ def test_client_stream_is_read_message_by_message() -> None:
         call.send_message(b"done")
         call.finish()
         p.exchange()
-        assert p.answers[stream].messages == [b"done"]
+        assert p.responses[stream].messages == [b"done"]
 
 
 def test_bidirectional_stream_responds_before_request_ends() -> None:
@@ -196,12 +196,12 @@ def test_bidirectional_stream_responds_before_request_ends() -> None:
             p.calls[0].send_message(message)
             p.client.send_data(stream, frame(b"ping %d" % number))
         p.exchange()
-        assert p.answers[stream].messages == [b"ping 0", b"ping 1", b"ping 2"]
+        assert p.responses[stream].messages == [b"ping 0", b"ping 1", b"ping 2"]
         p.client.end_stream(stream)
         p.exchange()
         p.calls[0].finish()
         p.exchange()
-        assert p.answers[stream].status == 0
+        assert p.responses[stream].status == 0
 
 
 def test_call_finished_early_stops_the_client() -> None:
@@ -210,10 +210,10 @@ def test_call_finished_early_stops_the_client() -> None:
         p.exchange()
         p.calls[0].finish(12, "unknown method")
         p.exchange()
-        answer = p.answers[stream]
-        assert answer.status == 12
-        assert answer.reset_code == ngh2.ErrorCode.NO_ERROR
-        assert answer.closed
+        response = p.responses[stream]
+        assert response.status == 12
+        assert response.reset_code == ngh2.ErrorCode.NO_ERROR
+        assert response.closed
         assert p.session.call_count == 0
 
 
@@ -277,8 +277,8 @@ def test_python_handler_exception_fails_only_one_call(caplog: pytest.LogCaptureF
         grpc = p.send(frame(b"go"))
         plain = p.send(headers=http_headers(b"GET", b"/"))
         p.exchange()
-        assert (p.answers[grpc].status, p.answers[grpc].message) == (13, b"internal error")
-        assert p.answers[plain].headers == {b":status": b"204"}
+        assert (p.responses[grpc].status, p.responses[grpc].message) == (13, b"internal error")
+        assert p.responses[plain].headers == {b":status": b"204"}
 
 
 def test_on_output_fires_once_until_output_is_taken() -> None:
@@ -306,10 +306,10 @@ def test_plain_request_gets_complete_response() -> None:
         assert call.take_body() == b'{"a":1}'
         call.respond(404, [(b"content-type", b"application/json")], b"{}")
         p.exchange()
-        answer = p.answers[stream]
-        assert answer.headers == {b":status": b"404", b"content-type": b"application/json"}
-        assert answer.date.endswith(b" GMT")
-        assert (bytes(answer.body), answer.trailers) == (b"{}", {})
+        response = p.responses[stream]
+        assert response.headers == {b":status": b"404", b"content-type": b"application/json"}
+        assert response.date.endswith(b" GMT")
+        assert (bytes(response.body), response.trailers) == (b"{}", {})
         assert not call.cancelled
 
 
@@ -326,8 +326,8 @@ def test_hundreds_of_calls_finish_in_any_order(echo: ModuleType) -> None:
             call.finish()
         p.exchange()
         for n, stream in enumerate(streams):
-            assert p.answers[stream].messages == [b"%d" % n]
-            assert p.answers[stream].status == 0
+            assert p.responses[stream].messages == [b"%d" % n]
+            assert p.responses[stream].status == 0
 
 
 def test_too_many_trailers_are_rejected() -> None:
@@ -338,7 +338,7 @@ def test_too_many_trailers_are_rejected() -> None:
             p.calls[0].finish(0, "", [(b"x", b"y")] * 61)
         p.calls[0].finish(0, "", [(b"x", b"y")] * 60)
         p.exchange()
-        assert p.answers[stream].status == 0
+        assert p.responses[stream].status == 0
 
 
 def test_large_batch_of_requests_is_processed_over_several_iterations(echo: ModuleType) -> None:
@@ -355,18 +355,18 @@ def test_large_batch_of_requests_is_processed_over_several_iterations(echo: Modu
         while p.output_asks != asked:  # the session requests its next iteration
             asked = p.output_asks
             p.exchange()
-        assert [p.answers[stream].status for stream in streams] == [0] * count
+        assert [p.responses[stream].status for stream in streams] == [0] * count
 
 
 @pytest.mark.parametrize("size", [1, 999, 1000, 4000])
 def test_message_is_sent_in_parts(size: int) -> None:
     message = bytes(range(250)) * 12
     with peer() as p:
-        answer = p.ask(frame(b"request"))
+        response = p.ask(frame(b"request"))
         for start in range(0, len(message), size):
             p.calls[0].send_part(message, start, size, compressed=False)
             p.exchange()
         p.calls[0].send_message(b"next")
         p.calls[0].finish()
         p.exchange()
-        assert (answer.messages, answer.status) == ([message, b"next"], 0)
+        assert (response.messages, response.status) == ([message, b"next"], 0)

@@ -65,12 +65,12 @@ def test_message_round_trips_in_every_encoding(
 ) -> None:
     with peer(echo.Echo(), reflect, **WIDE) as p:
         p.client.set_local_window_size(16 * MIB)
-        answer = p.ask(frame(pack(coding, message), flags=1), encoded_by(coding, path))
-        assert answer.status == 0
-        ((flag, body),) = answer.flagged_messages
+        response = p.ask(frame(pack(coding, message), flags=1), encoded_by(coding, path))
+        assert response.status == 0
+        ((flag, body),) = response.flagged_messages
         assert (unpack(coding, body) if flag else body) == message
         if flag:
-            assert answer.headers[b"grpc-encoding"] == coding.encode()
+            assert response.headers[b"grpc-encoding"] == coding.encode()
             assert len(body) < len(message)
 
 
@@ -87,10 +87,10 @@ def test_response_is_compressed_only_if_worthwhile(both: Peer, path: bytes, codi
     ):
         # A client that declares an encoding may still send uncompressed messages.
         for body in (frame(message), frame(pack(coding, message), flags=1)):
-            answer = both.ask(body, encoded_by(coding, path))
-            ((flag, answered),) = answer.flagged_messages
+            response = both.ask(body, encoded_by(coding, path))
+            ((flag, responded),) = response.flagged_messages
             assert flag == is_packed
-            assert (unpack(coding, answered) if flag else answered) == message
+            assert (unpack(coding, responded) if flag else responded) == message
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -99,9 +99,9 @@ def test_client_without_encoding_gets_no_compression_or_encoding_headers(
     both: Peer, path: bytes, headers: list[tuple[bytes, bytes]]
 ) -> None:
     headers = [*headers, (b"grpc-accept-encoding", KNOWN)]
-    answer = both.ask(frame(b"a" * 50_000), request_headers(path, *headers))
-    assert answer.messages == [b"a" * 50_000]
-    assert answer.headers.keys() == {b":status", b"content-type"}
+    response = both.ask(frame(b"a" * 50_000), request_headers(path, *headers))
+    assert response.messages == [b"a" * 50_000]
+    assert response.headers.keys() == {b":status", b"content-type"}
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -123,11 +123,11 @@ def test_response_is_compressed_only_if_client_accepts_encoding(
     both: Peer, path: bytes, accepted: list[bytes], is_packed: bool
 ) -> None:
     headers = [(b"grpc-encoding", b"gzip"), *((b"grpc-accept-encoding", one) for one in accepted)]
-    answer = both.ask(frame(gzip.compress(b"a" * 50_000), 1), request_headers(path, *headers))
-    ((flag, message),) = answer.flagged_messages
+    response = both.ask(frame(gzip.compress(b"a" * 50_000), 1), request_headers(path, *headers))
+    ((flag, message),) = response.flagged_messages
     assert flag == is_packed
     assert (gzip.decompress(message) if flag else message) == b"a" * 50_000
-    assert answer.headers.get(b"grpc-encoding") == (b"gzip" if is_packed else None)
+    assert response.headers.get(b"grpc-encoding") == (b"gzip" if is_packed else None)
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -137,8 +137,8 @@ def test_compressing_client_receives_grpc_accept_encoding(
 ) -> None:
     """The header is also sent with a trailers-only error."""
     for body in (frame(pack(coding, b"x"), 1), frame(b"damaged", 1)):
-        answer = both.ask(body, encoded_by(coding, path))
-        assert answer.headers[b"grpc-accept-encoding"] == KNOWN
+        response = both.ask(body, encoded_by(coding, path))
+        assert response.headers[b"grpc-accept-encoding"] == KNOWN
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -146,9 +146,9 @@ def test_compressing_client_receives_grpc_accept_encoding(
 def test_compressed_message_without_encoding_is_internal_error(
     both: Peer, path: bytes, headers: list[tuple[bytes, bytes]]
 ) -> None:
-    answer = both.ask(frame(b"x", flags=1), request_headers(path, *headers))
+    response = both.ask(frame(b"x", flags=1), request_headers(path, *headers))
     text = b"a message is marked as compressed, but there is no grpc-encoding"
-    assert (answer.status, answer.message) == (13, text)
+    assert (response.status, response.message) == (13, text)
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -157,16 +157,16 @@ def test_unknown_encoding_is_unimplemented_and_lists_supported_ones(
     both: Peer, path: bytes, name: bytes
 ) -> None:
     for body in (frame(b"x"), frame(b"x", flags=1)):
-        answer = both.ask(body, encoded_by(name, path))
+        response = both.ask(body, encoded_by(name, path))
         text = b'grpc: Decompressor is not installed for grpc-encoding "%s"' % name
-        assert (answer.status, answer.message) == (12, text)
-        assert answer.headers[b"grpc-accept-encoding"] == KNOWN
+        assert (response.status, response.message) == (12, text)
+        assert response.headers[b"grpc-accept-encoding"] == KNOWN
 
 
 def test_long_unknown_encoding_is_truncated_in_error(both: Peer) -> None:
-    answer = both.ask(frame(b"x"), encoded_by(b"a" * 5000))
-    assert answer.status == 12
-    assert answer.message.endswith(b'"' + b"a" * 60 + b'"')
+    response = both.ask(frame(b"x"), encoded_by(b"a" * 5000))
+    assert response.status == 12
+    assert response.message.endswith(b'"' + b"a" * 60 + b'"')
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -175,9 +175,9 @@ def test_message_of_maximum_size_is_accepted(both: Peer, path: bytes, coding: st
     message = bytes(range(256)) * (request_bytes_max // 256)
     stream = both.send(frame(pack(coding, message), flags=1), encoded_by(coding, path))
     settle(both)
-    answer = both.answers[stream]
-    assert answer.status == 0
-    assert answer.messages == [message]
+    response = both.responses[stream]
+    assert response.status == 0
+    assert response.messages == [message]
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -188,10 +188,12 @@ def test_decompression_bomb_is_rejected(both: Peer, path: bytes, coding: str, si
     assert len(packed) <= request_bytes_max
     stream = both.send(frame(packed, flags=1), encoded_by(coding, path))
     settle(both)
-    answer = both.answers[stream]
-    assert answer.status == 8
-    assert answer.message.startswith(b"grpc: received message after decompression larger than max")
-    assert answer.message.endswith(b" vs. 4194304)")
+    response = both.responses[stream]
+    assert response.status == 8
+    assert response.message.startswith(
+        b"grpc: received message after decompression larger than max"
+    )
+    assert response.message.endswith(b" vs. 4194304)")
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -210,9 +212,9 @@ def test_malformed_message_is_internal_error(
             packed[:] = b"plainly not compressed"
         case "more":
             packed += b"trailing"
-    answer = both.ask(frame(bytes(packed), flags=1), encoded_by(coding, path))
-    assert answer.status == 13
-    assert answer.message == (
+    response = both.ask(frame(bytes(packed), flags=1), encoded_by(coding, path))
+    assert response.status == 13
+    assert response.message == (
         b"grpc: failed to decompress the received message: it is not well-formed " + coding.encode()
     )
 
@@ -226,10 +228,10 @@ def test_stream_may_mix_compressed_and_uncompressed_messages(both: Peer, coding:
     )
     stream = both.send(body, encoded_by(coding, b"/test/Call"))
     settle(both)
-    answer = both.answers[stream]
-    found = [unpack(coding, body) if flag else body for flag, body in answer.flagged_messages]
+    response = both.responses[stream]
+    found = [unpack(coding, body) if flag else body for flag, body in response.flagged_messages]
     assert found == sent
-    assert answer.status == 0
+    assert response.status == 0
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -242,12 +244,12 @@ def test_decompression_is_limited_per_iteration(both: Peer, path: bytes) -> None
     while output := both.session.output(1 << 20):
         both.client.receive_data(output)
     both.note_events()
-    assert sum(both.answers[stream].closed for stream in streams) <= 3
+    assert sum(both.responses[stream].closed for stream in streams) <= 3
     # The session requests the next iteration by itself, and eventually serves every call.
     assert both.output_asks > 0
     settle(both)
     for stream in streams:
-        assert both.answers[stream].messages == [message]
+        assert both.responses[stream].messages == [message]
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -259,7 +261,7 @@ def test_calls_waiting_for_decompression_can_be_reset(both: Peer, path: bytes) -
         both.client.reset_stream(stream)
     settle(both)
     for stream in streams[1::2]:
-        assert both.answers[stream].status == 0
+        assert both.responses[stream].status == 0
     settle(both)
     assert both.ask(frame(b"x"), request_headers(path)).messages == [b"x"]
 
@@ -286,7 +288,7 @@ def test_call_exposes_request_and_response_encodings(echo: ModuleType) -> None:
         p.ask(frame(b"x"), request_headers(b"/test/Call"))
         p.ask(frame(b"x"), request_headers(b"/test/Call", (b"grpc-encoding", b"gzip")))
         assert [call.encoding for call in p.calls] == [*CODINGS, "identity", "identity", "gzip"]
-        assert [call.answer_encoding for call in p.calls] == [*CODINGS, *["identity"] * 3]
+        assert [call.response_encoding for call in p.calls] == [*CODINGS, *["identity"] * 3]
 
 
 @pytest.mark.parametrize("coding", CODINGS)
@@ -300,11 +302,11 @@ def test_handler_may_compress_large_response_itself(echo: ModuleType, coding: st
         call.send_message(packed, compressed=True)
         call.finish(0)
         p.exchange()
-        (answer,) = p.answers.values()
-        assert [(flag, unpack(coding, body)) for flag, body in answer.flagged_messages] == [
+        (response,) = p.responses.values()
+        assert [(flag, unpack(coding, body)) for flag, body in response.flagged_messages] == [
             (1, message)
         ]
-        assert answer.headers[b"grpc-encoding"] == coding.encode()
+        assert response.headers[b"grpc-encoding"] == coding.encode()
 
 
 def test_compressed_response_is_rejected_unless_client_accepts_encoding(echo: ModuleType) -> None:

@@ -27,7 +27,7 @@ def open_stream(made: Peer, echo: Any, first: bytes = b"first") -> tuple[int, An
 
 def messages(made: Peer, stream_id: int) -> list[bytes]:
     made.exchange()
-    return made.answers[stream_id].messages
+    return made.responses[stream_id].messages
 
 
 def test_stream_is_idle_once_everything_is_sent(made, echo):
@@ -70,15 +70,15 @@ def test_windows_of_slow_client_are_respected(echo):
         for number in range(100):
             feeder.push(frame(b"%03d" % number * 30))
         made.exchange()
-        assert len(made.answers[stream_id].body) == 1000
+        assert len(made.responses[stream_id].body) == 1000
         assert not feeder.is_idle
         read = 0
-        while (got := len(made.answers[stream_id].body)) > read:
+        while (got := len(made.responses[stream_id].body)) > read:
             assert got - read <= 1000
             made.client.acknowledge_received_data(got - read, stream_id)
             read = got
             made.exchange()
-        assert made.answers[stream_id].messages[1:] == [b"%03d" % n * 30 for n in range(100)]
+        assert made.responses[stream_id].messages[1:] == [b"%03d" % n * 30 for n in range(100)]
 
 
 def test_other_calls_proceed_alongside_idle_stream(made, echo):
@@ -92,7 +92,7 @@ def test_other_calls_proceed_alongside_idle_stream(made, echo):
     feeder.push(frame(b"third"))
     assert messages(made, other) == [b"answer"]
     assert messages(made, stream_id) == [b"first", b"second", b"third"]
-    assert made.answers[other].status == 0
+    assert made.responses[other].status == 0
 
 
 def test_python_call_can_resume_idle_stream(made, echo):
@@ -107,8 +107,8 @@ def test_python_call_can_resume_idle_stream(made, echo):
     call = again.take_back()
     call.finish(5, "gone")
     assert messages(made, stream_id) == [b"first", b"second", b"third", b"fourth"]
-    answer = made.answers[stream_id]
-    assert (answer.status, answer.message, answer.closed) == (5, b"gone", True)
+    response = made.responses[stream_id]
+    assert (response.status, response.message, response.closed) == (5, b"gone", True)
     assert made.session.call_count == 0
     assert made.session.held_bytes == 0
 

@@ -29,10 +29,10 @@ def test_oversized_message_is_rejected_by_its_prefix(echo: ModuleType, path: byt
         size = request_bytes_max + 1
         stream = p.send(b"\0" + size.to_bytes(4, "big"), request_headers(path), end=False)
         p.exchange()
-        answer = p.answers[stream]
-        assert answer.status == 8
-        assert answer.message == b"grpc: received message larger than max (4194305 vs. 4194304)"
-        assert answer.closed
+        response = p.responses[stream]
+        assert response.status == 8
+        assert response.message == b"grpc: received message larger than max (4194305 vs. 4194304)"
+        assert response.closed
         assert all(call.cancelled for call in p.calls)
 
 
@@ -40,34 +40,34 @@ def test_oversized_message_is_rejected_by_its_prefix(echo: ModuleType, path: byt
 @pytest.mark.parametrize("body", [b"\0", b"\0\0\0\0", frame(b"hello")[:-1], frame(b"a") + b"\0"])
 def test_truncated_message_is_internal_error(echo: ModuleType, path: bytes, body: bytes) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(body, request_headers(path))
-        if p.calls and not answer.headers:
+        response = p.ask(body, request_headers(path))
+        if p.calls and not response.headers:
             p.calls[0].finish(0)
             p.exchange()
-        assert answer.status == 13
-        assert answer.message == b"the request ended in the middle of a message"
+        assert response.status == 13
+        assert response.message == b"the request ended in the middle of a message"
 
 
 @pytest.mark.parametrize(("earlier", "outcome"), [(b"", "NOT_APPLIED"), (frame(b"a"), "UNKNOWN")])
 def test_outcome_is_unknown_once_handler_may_have_a_message(earlier: bytes, outcome: str) -> None:
     with peer() as p:
-        answer = p.ask(earlier + frame(b"x", flags=2), request_headers(b"/test/Call"))
-        status = error_details.from_trailer(answer.headers[DETAILS_TRAILER])
+        response = p.ask(earlier + frame(b"x", flags=2), request_headers(b"/test/Call"))
+        status = error_details.from_trailer(response.headers[DETAILS_TRAILER])
         assert error_details.decode(status).outcome == outcome
 
 
 @pytest.mark.parametrize("path", PATHS)
 def test_unknown_message_flags_are_internal_error(echo: ModuleType, path: bytes) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(frame(b"x", flags=2), request_headers(path))
-        assert (answer.status, answer.message) == (13, b"invalid message flags: must be 0 or 1")
+        response = p.ask(frame(b"x", flags=2), request_headers(path))
+        assert (response.status, response.message) == (13, b"invalid message flags: must be 0 or 1")
 
 
 @pytest.mark.parametrize("timeout", [b"S", b"1", b"1x", b"-1S", b"1.5S", b"123456789S", b"1 S"])
 def test_malformed_timeout_is_internal_error(echo: ModuleType, timeout: bytes) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(frame(b"x"), [*ECHO, (b"grpc-timeout", timeout)])
-        assert (answer.status, answer.message) == (13, b"malformed grpc-timeout")
+        response = p.ask(frame(b"x"), [*ECHO, (b"grpc-timeout", timeout)])
+        assert (response.status, response.message) == (13, b"malformed grpc-timeout")
 
 
 @pytest.mark.parametrize(
@@ -92,9 +92,9 @@ def test_timeout_is_parsed_in_every_unit(timeout: bytes, timeout_ns: int) -> Non
 
 def test_grpc_requires_post(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(frame(b"x"), with_header(b":method", b"GET")[-1:] + ECHO[1:])
-        assert answer.headers[b":status"] == b"405"
-        assert answer.status == 13
+        response = p.ask(frame(b"x"), with_header(b":method", b"GET")[-1:] + ECHO[1:])
+        assert response.headers[b":status"] == b"405"
+        assert response.status == 13
 
 
 @pytest.mark.parametrize(
@@ -114,8 +114,8 @@ def test_only_supported_grpc_content_types_are_accepted(
     echo: ModuleType, content_type: bytes, status: bytes
 ) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(frame(b"x"), with_header(b"content-type", content_type))
-        assert answer.headers[b":status"] == status
+        response = p.ask(frame(b"x"), with_header(b"content-type", content_type))
+        assert response.headers[b":status"] == status
         assert p.calls == []
 
 
@@ -132,12 +132,12 @@ def test_headers_over_the_limit_are_431(echo: ModuleType, headers: Headers) -> N
         large = [(b"x-%d" % n, b"v" * 1000) for n in range(17)]
         stream = p.send(b"", [*headers, *large])
         p.exchange()
-        assert p.answers[stream].headers[b":status"] == b"431"
+        assert p.responses[stream].headers[b":status"] == b"431"
         assert p.calls == []
         # The connection stays open, and headers under the limit are accepted.
         stream = p.send(frame(b"x"), [*ECHO, *large[:15]])
         p.exchange()
-        assert p.answers[stream].status == 0
+        assert p.responses[stream].status == 0
 
 
 def test_announced_body_over_the_limit_is_413_at_once() -> None:
@@ -147,10 +147,10 @@ def test_announced_body_over_the_limit_is_413_at_once() -> None:
             b"x", http_headers(b"POST", b"/v1/kv/put", (b"content-length", length)), end=False
         )
         p.exchange()
-        assert p.answers[stream].headers[b":status"] == b"413"
-        assert p.answers[stream].headers[b"content-type"] == b"application/json"
+        assert p.responses[stream].headers[b":status"] == b"413"
+        assert p.responses[stream].headers[b"content-type"] == b"application/json"
         text = "the request body exceeds 8 MiB"
-        assert p.answers[stream].body == as_json(
+        assert p.responses[stream].body == as_json(
             ResourceExhausted(text, reason=Reason.REQUEST_TOO_LARGE)
         )
         assert p.calls == []
@@ -165,8 +165,8 @@ def test_unannounced_body_is_413_when_it_exceeds_limit() -> None:
         p.client.send_data(stream, b"x" * 1000, end_stream=True)
         p.exchange()
         assert call.cancelled
-        assert p.answers[stream].headers[b":status"] == b"413"
-        assert p.answers[stream].closed
+        assert p.responses[stream].headers[b":status"] == b"413"
+        assert p.responses[stream].closed
 
 
 def test_client_that_ends_request_after_error_gets_ping() -> None:
@@ -175,27 +175,27 @@ def test_client_that_ends_request_after_error_gets_ping() -> None:
         body = b"x" * (rest_body_bytes_max + 1)
         stream = p.send(body, http_headers(b"POST", b"/put"), end=False)
         p.exchange()
-        assert p.answers[stream].headers[b":status"] == b"413"
+        assert p.responses[stream].headers[b":status"] == b"413"
         assert not any(isinstance(event, ngh2.PingReceived) for event in p.events)
         p.client.send_data(stream, b"", end_stream=True)
         p.exchange()
         assert any(isinstance(event, ngh2.PingReceived) for event in p.events)
-        assert p.answers[stream].closed
+        assert p.responses[stream].closed
 
 
 def test_sender_of_an_endless_body_is_reset() -> None:
     with peer() as p:
         stream = p.send(b"x" * (3 * rest_body_bytes_max), http_headers(b"POST", b"/put"), end=False)
         p.exchange()
-        assert p.answers[stream].headers[b":status"] == b"413"
-        assert p.answers[stream].reset_code == ngh2.ErrorCode.NO_ERROR
+        assert p.responses[stream].headers[b":status"] == b"413"
+        assert p.responses[stream].reset_code == ngh2.ErrorCode.NO_ERROR
 
 
 def test_body_longer_than_content_length_is_reset() -> None:
     with peer() as p:
         stream = p.send(b"1234", http_headers(b"POST", b"/put", (b"content-length", b"3")))
         p.exchange()
-        assert p.answers[stream].reset_code == ngh2.ErrorCode.PROTOCOL_ERROR
+        assert p.responses[stream].reset_code == ngh2.ErrorCode.PROTOCOL_ERROR
 
 
 def test_error_after_messages_goes_into_the_trailers() -> None:
@@ -206,9 +206,9 @@ def test_error_after_messages_goes_into_the_trailers() -> None:
         call.send_message(b"answer")
         p.client.send_data(stream, b"\7\0\0\0\0")
         p.exchange()
-        answer = p.answers[stream]
-        assert answer.messages == [b"answer"]
-        assert answer.trailers[b"grpc-status"] == b"13"
+        response = p.responses[stream]
+        assert response.messages == [b"answer"]
+        assert response.trailers[b"grpc-status"] == b"13"
         assert call.cancelled
 
 
@@ -269,7 +269,7 @@ def test_drain_lets_calls_finish_and_then_ends() -> None:
         p.calls[0].send_message(b"answer")
         p.calls[0].finish()
         p.exchange()
-        assert p.answers[stream].messages == [b"answer"]
+        assert p.responses[stream].messages == [b"answer"]
         assert p.session.finished
 
 
@@ -317,8 +317,8 @@ def test_malformed_timeout_is_trailers_only_and_reaches_no_handler(
     echo: ModuleType, path: bytes, timeout: bytes
 ) -> None:
     with peer(echo.Echo()) as p:
-        answer = p.ask(frame(b"x"), request_headers(path, (b"grpc-timeout", timeout)))
-        assert answer.headers == {
+        response = p.ask(frame(b"x"), request_headers(path, (b"grpc-timeout", timeout)))
+        assert response.headers == {
             b":status": b"200",
             b"content-type": b"application/grpc",
             b"grpc-status": b"13",
@@ -327,7 +327,7 @@ def test_malformed_timeout_is_trailers_only_and_reaches_no_handler(
                 Internal("malformed grpc-timeout", outcome=Outcome.NOT_APPLIED)
             )[1],
         }
-        assert (answer.body, answer.trailers, p.calls) == (b"", {}, [])
+        assert (response.body, response.trailers, p.calls) == (b"", {}, [])
 
 
 def percent_decoded(text: bytes) -> str:
@@ -353,7 +353,7 @@ def test_message_of_any_characters_is_percent_encoded(text: str) -> None:
                 p.calls[-1].send_message(b"one")
             p.calls[-1].finish(9, text)
             p.exchange()
-            message = p.answers[stream].message
+            message = p.responses[stream].message
             assert percent_decoded(message) == text
             assert all(0x20 <= byte <= 0x7E for byte in message)
             # Only bytes that need it are encoded, with upper-case digits.
@@ -369,7 +369,7 @@ def test_message_with_lone_surrogate_is_still_sent() -> None:
         p.exchange()
         p.calls[0].finish(9, "half \ud800 pair")
         p.exchange()
-        assert p.answers[stream].message == b"half ? pair"
+        assert p.responses[stream].message == b"half ? pair"
 
 
 def test_header_list_far_over_the_limit_ends_the_connection(echo: ModuleType) -> None:

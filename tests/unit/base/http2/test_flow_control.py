@@ -120,7 +120,7 @@ def test_many_large_uploads_use_limited_memory_and_all_arrive() -> None:
                     done += 1
             p.exchange()
             assert done > before
-        assert all(p.answers[stream].status == 0 for stream in streams)
+        assert all(p.responses[stream].status == 0 for stream in streams)
 
 
 def test_cancelled_upload_frees_its_reservation() -> None:
@@ -160,7 +160,7 @@ def test_many_plain_bodies_without_length_do_not_deadlock() -> None:
         for call in p.calls:
             call.respond(200, [], b"")
         p.exchange()
-        assert all(p.answers[stream].headers[b":status"] == b"200" for stream in streams)
+        assert all(p.responses[stream].headers[b":status"] == b"200" for stream in streams)
 
 
 # -- outbound -------------------------------------------------------------------------------------
@@ -177,7 +177,7 @@ def test_output_is_returned_in_chunks_of_requested_size(echo: ModuleType) -> Non
             p.client.receive_data(output)
         p.note_events()
         assert max(pieces) < 100_000 + 17_000
-        assert p.answers[stream].messages == [b"r" * (2 * MIB)]
+        assert p.responses[stream].messages == [b"r" * (2 * MIB)]
 
 
 @pytest.mark.long
@@ -198,7 +198,7 @@ def test_native_calls_wait_while_too_much_is_unsent(echo: ModuleType) -> None:
         assert not p.session.reading_paused
         p.client.receive_data(output)
         p.exchange()
-        assert all(p.answers[stream].messages == [b"r" * MIB] for stream in streams)
+        assert all(p.responses[stream].messages == [b"r" * MIB] for stream in streams)
         assert handler.call_count == 100
 
 
@@ -256,7 +256,7 @@ def test_cancelled_postponed_calls_are_dropped(echo: ModuleType) -> None:
         (call,) = p.calls
         call.finish(0)
         p.exchange()
-        assert p.answers[later].status == 0
+        assert p.responses[later].status == 0
 
 
 def test_reading_pauses_while_transport_is_blocked(echo: ModuleType) -> None:
@@ -299,8 +299,8 @@ def test_reader_with_tiny_window_gets_huge_stream_chunk_by_chunk(count: int) -> 
         assert sent == [1]
         p.exchange()
         assert sent == [count]
-        assert p.answers[stream].messages == [piece] * count
-        assert p.answers[stream].status == 0
+        assert p.responses[stream].messages == [piece] * count
+        assert p.responses[stream].status == 0
 
 
 def test_stalled_reader_costs_memory_of_one_chunk() -> None:
@@ -330,7 +330,7 @@ def test_call_waits_for_others_that_fill_the_connection() -> None:
         assert notified == [True]
         second.finish()
         p.exchange()
-        assert p.answers[patient].status == 0
+        assert p.responses[patient].status == 0
 
 
 def test_empty_messages_and_empty_end_are_sent() -> None:
@@ -343,5 +343,5 @@ def test_empty_messages_and_empty_end_are_sent() -> None:
         p.exchange()
         p.calls[0].finish()
         p.exchange()
-        assert p.answers[stream].messages == [b"", b""]
-        assert p.answers[stream].trailers == {b"grpc-status": b"0"}
+        assert p.responses[stream].messages == [b"", b""]
+        assert p.responses[stream].trailers == {b"grpc-status": b"0"}

@@ -84,7 +84,7 @@ def test_frames_on_stream_reset_by_server_are_ignored(echo: ModuleType) -> None:
         late = raw(DATA, stream, b"late") + raw(HEADERS, stream, b"", END_HEADERS | END_STREAM)
         p.client.receive_data(sent_back(p, late))
         p.note_events()
-        assert p.answers[stream].status == 13
+        assert p.responses[stream].status == 13
         assert p.ask(frame(b"hello"), ECHO).messages == [b"hello"]
 
 
@@ -117,7 +117,7 @@ def test_many_streams_may_end_out_of_order(echo: ModuleType) -> None:
             p.client.send_data(stream, frame(b"%d" % n)[3:], end_stream=True)
             p.exchange()
         for n, stream in enumerate(streams):
-            assert p.answers[stream].messages == [b"%d" % n]
+            assert p.responses[stream].messages == [b"%d" % n]
 
 
 @pytest.mark.parametrize("stream", [0, 1, 5])

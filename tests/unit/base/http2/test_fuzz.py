@@ -5,7 +5,7 @@ from types import ModuleType
 from hypothesis import HealthCheck, given, settings, strategies as st
 
 from regatta.base.http2 import Call, Session, live_streams
-from testing.h2peer import Answer, Peer, frame, http_headers, peer, request_headers
+from testing.h2peer import Peer, Response, frame, http_headers, peer, request_headers
 from testing.selection import examples
 
 ECHO = request_headers(b"/test/Echo")
@@ -28,7 +28,7 @@ request = st.fixed_dictionaries(
 )
 
 
-def answer_with_what_came(call: Call) -> None:
+def echo_request(call: Call) -> None:
     def go_on() -> None:
         if call.is_grpc:
             while (message := call.next_message()) is not None:
@@ -62,9 +62,9 @@ def start_all(p: Peer, requests: list[dict]) -> bytes:
     return b"".join([start(p, request) for request in requests]) + p.client.data_to_send()
 
 
-def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[int, Answer]:
+def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[int, Response]:
     """Send all requests, splitting the client's bytes into chunks of the given sizes in turn."""
-    with peer(handler, answer_with_what_came) as p:
+    with peer(handler, echo_request) as p:
         data = start_all(p, requests)
         turn = 0
         while data:
@@ -79,21 +79,21 @@ def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[
             data = p.client.data_to_send()
         p.note_events()
         assert p.session.call_count == 0
-        return p.answers
+        return p.responses
 
 
-def comparable(answers: dict[int, Answer], requests: list[dict]) -> list[object]:
+def comparable(responses: dict[int, Response], requests: list[dict]) -> list[object]:
     """Return the parts of the responses that must not depend on timing.
 
     A cancelled call may or may not have got a response first. A failing call may or may not have
     got responses to its first messages.
     """
     found: list[object] = []
-    for answer, request in zip(answers.values(), requests, strict=True):
+    for response, request in zip(responses.values(), requests, strict=True):
         if request["flags"] or request["cut"]:
-            found.append(None if request["cancelled"] else answer.closed)
+            found.append(None if request["cancelled"] else response.closed)
         elif not request["cancelled"]:
-            found.append(answer)
+            found.append(response)
     return found
 
 
@@ -120,7 +120,7 @@ def recorded(requests: list[dict]) -> bytearray:
 def survive(handler: object, data: bytes) -> None:
     """Feed *data* to a session, respond to its calls, and check that no stream leaks."""
     before = live_streams()
-    session = Session(handler, answer_with_what_came, lambda: None)
+    session = Session(handler, echo_request, lambda: None)
     for offset in range(0, len(data), 777):
         session.receive(data[offset : offset + 777])
         while session.output(5000):

@@ -26,15 +26,15 @@ def leave_pending(made: Peer, handler, *headers):
 def test_pending_call_is_completed_later(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
-        assert not made.answers[stream_id].headers
+        assert not made.responses[stream_id].headers
         assert made.session.call_count == 1
         assert not made.calls
-        pending.answer(b"at last")
+        pending.respond(b"at last")
         assert pending.gone
         assert made.output_asks == 1
         made.exchange()
-        answer = made.answers[stream_id]
-        assert (answer.messages, answer.status, answer.closed) == ([b"at last"], 0, True)
+        response = made.responses[stream_id]
+        assert (response.messages, response.status, response.closed) == ([b"at last"], 0, True)
         assert made.session.call_count == 0
 
 
@@ -42,9 +42,9 @@ def test_other_calls_overtake_pending_call(handler):
     with peer(handler) as made:
         _, pending = leave_pending(made, handler)
         assert made.ask(frame(b"quick"), ECHO).messages == [b"quick"]
-        pending.answer(b"slow")
+        pending.respond(b"slow")
         made.exchange()
-        assert made.answers[1].messages == [b"slow"]
+        assert made.responses[1].messages == [b"slow"]
 
 
 def test_several_responses_fire_on_output_once(handler):
@@ -53,19 +53,19 @@ def test_several_responses_fire_on_output_once(handler):
             made.send(PENDING, ECHO)
         made.exchange()
         for pending in reversed(handler.pending):
-            pending.answer(b"now")
+            pending.respond(b"now")
         assert made.output_asks == 1
         made.exchange()
-        assert [answer.messages for answer in made.answers.values()] == [[b"now"]] * 5
+        assert [response.messages for response in made.responses.values()] == [[b"now"]] * 5
 
 
 def test_pending_call_may_end_with_error(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
-        pending.answer(code=14, text=b"100% gone")
+        pending.respond(code=14, text=b"100% gone")
         made.exchange()
-        answer = made.answers[stream_id]
-        assert (answer.status, answer.message, answer.messages) == (14, b"100%25 gone", [])
+        response = made.responses[stream_id]
+        assert (response.status, response.message, response.messages) == (14, b"100%25 gone", [])
 
 
 def test_handler_receives_timeout(handler):
@@ -83,9 +83,9 @@ def test_reset_removes_pending_call(handler):
         assert pending.gone
         assert not other.gone
         assert made.session.call_count == 1
-        other.answer(b"still here")
+        other.respond(b"still here")
         made.exchange()
-        assert made.answers[3].messages == [b"still here"]
+        assert made.responses[3].messages == [b"still here"]
 
 
 def test_closing_the_session_removes_pending_calls(handler):
@@ -111,19 +111,19 @@ def test_drain_waits_for_pending_calls(handler):
         made.session.end_drain()
         made.exchange()
         assert not made.session.finished
-        pending.answer(b"the last")
+        pending.respond(b"the last")
         made.exchange()
-        assert made.answers[stream_id].messages == [b"the last"]
+        assert made.responses[stream_id].messages == [b"the last"]
         assert made.session.finished
 
 
 def test_large_response_to_pending_call_is_flow_controlled(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
-        pending.answer(b"x" * 9_000_000)
+        pending.respond(b"x" * 9_000_000)
         assert made.session.reading_paused
         made.exchange()
-        assert made.answers[stream_id].messages == [b"x" * 9_000_000]
+        assert made.responses[stream_id].messages == [b"x" * 9_000_000]
         assert not made.session.reading_paused
 
 
@@ -133,9 +133,9 @@ def test_compressed_call_can_be_pending(handler):
         headers = request_headers(b"/test/Echo", (b"grpc-encoding", b"snappy"))
         stream_id = made.send(frame(packed, 1), headers)
         made.exchange()
-        handler.pending[-1].answer(b"plain")
+        handler.pending[-1].respond(b"plain")
         made.exchange()
-        assert made.answers[stream_id].messages == [b"plain"]
+        assert made.responses[stream_id].messages == [b"plain"]
 
 
 def send(made: Peer, *orders: bytes) -> list[int]:
@@ -150,9 +150,9 @@ def test_batched_calls_are_served_at_end_of_input(handler):
         assert (handler.call_count, handler.batch_count) == (3, 1)
         assert handler.asked_again == [b"one", b"two"]
         made.exchange()
-        answers = [made.answers[stream_id] for stream_id in ids]
-        assert [answer.messages for answer in answers] == [[b"one"], [b"two"], [b"at once"]]
-        assert all(answer.status == 0 and answer.closed for answer in answers)
+        responses = [made.responses[stream_id] for stream_id in ids]
+        assert [response.messages for response in responses] == [[b"one"], [b"two"], [b"at once"]]
+        assert all(response.status == 0 and response.closed for response in responses)
         assert not made.calls
         assert made.session.call_count == 0
 
@@ -166,18 +166,21 @@ def test_batched_call_supports_every_outcome(handler, monkeypatch):
         )
         made.exchange()
         assert [str(report.exc_value) for report in reported] == ["requested failure"]
-        assert (made.answers[failed].status, made.answers[failed].message) == (5, b"100%25 gone")
-        assert made.answers[raised].status == 13
-        assert not made.answers[pending].headers
-        handler.pending[-1].answer(b"at last")
+        assert (made.responses[failed].status, made.responses[failed].message) == (
+            5,
+            b"100%25 gone",
+        )
+        assert made.responses[raised].status == 13
+        assert not made.responses[pending].headers
+        handler.pending[-1].respond(b"at last")
         [call] = made.calls
         assert call.next_message() == b"!later!decline"
         assert call.ended
         call.send_message(b"from Python")
         call.finish()
         made.exchange()
-        assert made.answers[pending].messages == [b"at last"]
-        assert made.answers[declined].messages == [b"from Python"]
+        assert made.responses[pending].messages == [b"at last"]
+        assert made.responses[declined].messages == [b"from Python"]
 
 
 def test_handler_is_not_called_for_reset_stream(handler):
@@ -188,7 +191,7 @@ def test_handler_is_not_called_for_reset_stream(handler):
         made.session.receive(data + made.client.data_to_send())
         assert handler.asked_again == [b"there"]
         made.exchange()
-        assert made.answers[there].messages == [b"there"]
+        assert made.responses[there].messages == [b"there"]
         assert made.session.call_count == 0
 
 
@@ -201,8 +204,8 @@ def test_batched_call_over_output_limit_is_passed_to_handler_again(handler):
         made.exchange()
         assert handler.batched == [LARGE, b"small", b"small"]
         assert handler.asked_again == [LARGE, b"small"]
-        assert made.answers[large].messages == [b"r" * 9_000_000]
-        assert made.answers[small].messages == [b"small"]
+        assert made.responses[large].messages == [b"r" * 9_000_000]
+        assert made.responses[small].messages == [b"small"]
 
 
 def test_batched_calls_over_output_limit_are_served_in_order(handler):
@@ -210,12 +213,12 @@ def test_batched_calls_over_output_limit_are_served_in_order(handler):
     with peer(handler) as made:
         ids = send(made, *[b"!later" + order for order in orders])
         made.session.receive(made.client.data_to_send())
-        answered_at_once = len(handler.asked_again)
-        assert 1 < answered_at_once < 12
+        served_at_once = len(handler.asked_again)
+        assert 1 < served_at_once < 12
         made.exchange()
         assert handler.asked_again == orders
-        assert handler.batched == orders + orders[answered_at_once:]
-        sizes = [len(made.answers[stream_id].messages[0]) for stream_id in ids]
+        assert handler.batched == orders + orders[served_at_once:]
+        sizes = [len(made.responses[stream_id].messages[0]) for stream_id in ids]
         assert sizes == [1_200_000 + number for number in range(12)]
 
 
@@ -225,17 +228,17 @@ def test_postponed_call_can_be_batched(handler):
         made.session.receive(made.client.data_to_send())
         assert not handler.batched
         made.exchange()
-        assert made.answers[later].messages == [b"later"]
+        assert made.responses[later].messages == [b"later"]
 
 
 def test_compressed_call_can_be_batched(handler):
     with peer(handler) as made:
-        answer = b"answer" * 1000
-        packed = bytes(cramjam.snappy.compress(b"!later" + answer))
+        response = b"answer" * 1000
+        packed = bytes(cramjam.snappy.compress(b"!later" + response))
         coding = (b"grpc-encoding", b"snappy"), (b"grpc-accept-encoding", b"snappy")
         headers = request_headers(b"/test/Echo", *coding)
         stream_id = made.send(frame(packed, 1), headers)
         made.exchange()
-        [(flag, message)] = made.answers[stream_id].flagged_messages
+        [(flag, message)] = made.responses[stream_id].flagged_messages
         assert flag == 1
-        assert bytes(cramjam.snappy.decompress(message)) == answer
+        assert bytes(cramjam.snappy.decompress(message)) == response

@@ -105,7 +105,7 @@ def test_responses_stay_intact_when_hpack_table_changes(echo, batches: list, byt
                     name = HEADER_TABLE_SIZE if kind == "table" else INITIAL_WINDOW_SIZE
                     made.client.update_settings({name: detail * (1 if kind == "table" else 100)})
             made.exchange(bytes_max)
-        for stream, answer in made.answers.items():
-            assert (answer.status, answer.message, answer.messages) == expected[stream]
-            assert answer.headers[b"content-type"] == b"application/grpc"
+        for stream, response in made.responses.items():
+            assert (response.status, response.message, response.messages) == expected[stream]
+            assert response.headers[b"content-type"] == b"application/grpc"
         assert made.session.call_count == made.session.held_bytes == 0

@@ -18,13 +18,13 @@ def test_100_continue_is_sent_before_body(expected: bytes) -> None:
         (call,) = p.calls
         call.respond(200, [], call.take_body())
         p.exchange()
-        assert p.answers[stream].headers[b":status"] == b"200"
-        assert p.answers[stream].body == b"body"
+        assert p.responses[stream].headers[b":status"] == b"200"
+        assert p.responses[stream].body == b"body"
 
 
 def test_other_expectations_are_417() -> None:
     with peer() as p:
         stream = p.send(b"", http_headers(b"POST", b"/put", (b"expect", b"200-ok")), end=False)
         p.exchange()
-        assert p.answers[stream].headers[b":status"] == b"417"
+        assert p.responses[stream].headers[b":status"] == b"417"
         assert p.calls == []

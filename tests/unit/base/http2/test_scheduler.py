@@ -23,10 +23,10 @@ class Handler:
         self.taken = 0
 
     def __call__(self, call: Call) -> None:
-        call.listener = lambda: self.answer(call)
-        self.answer(call)
+        call.listener = lambda: self.respond(call)
+        self.respond(call)
 
-    def answer(self, call: Call) -> None:
+    def respond(self, call: Call) -> None:
         if not call.cancelled and (message := call.next_message()) is not None:
             self.taken += 1
             call.send_message(message)
@@ -76,11 +76,11 @@ def test_sessions_share_an_iteration_and_are_served_in_turn(crowd: Crowd, path: 
         crowd.scheduler.run()
         crowd.exchange()
         assert 0 < crowd.served - before <= TOGETHER_MAX
-        finished = [sum(a.closed for a in peer.answers.values()) for peer in crowd.peers]
+        finished = [sum(a.closed for a in peer.responses.values()) for peer in crowd.peers]
         # The first peer was served before there was a queue.
         assert max(finished[1:]) - min(finished[1:]) <= 1
     for peer in crowd.peers:
-        assert [answer.status for answer in peer.answers.values()] == [0] * 4
+        assert [response.status for response in peer.responses.values()] == [0] * 4
 
 
 def test_small_requests_overtake_postponed_ones(crowd: Crowd) -> None:
@@ -102,7 +102,7 @@ def test_closed_sessions_do_not_delay_others(crowd: Crowd) -> None:
     crowd.scheduler.run()
     last = crowd.peers[-1]
     last.exchange()
-    assert [answer.status for answer in last.answers.values()] == [0]
+    assert [response.status for response in last.responses.values()] == [0]
     # The queue is empty: a request is served at once.
     crowd.scheduler.reset()
     assert last.ask(frame(bytes(BYTES)), request_headers(ECHO)).status == 0

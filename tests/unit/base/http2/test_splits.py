@@ -10,7 +10,7 @@ from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
 from regatta.storage import BatchReader
 from regatta.tables.kv._read import ReadHandler
 from testing import dataset
-from testing.h2peer import Answer, Peer, frame, http_headers, peer, request_headers
+from testing.h2peer import Peer, Response, frame, http_headers, peer, request_headers
 
 RANGE = b"/regatta.v1.KV/Range"
 TIMEOUT = (b"grpc-timeout", b"5S")
@@ -42,7 +42,7 @@ def handler(tmp_path_factory: pytest.TempPathFactory) -> ReadHandler:
     )
 
 
-def answer(call: Call) -> None:
+def respond(call: Call) -> None:
     """Respond to calls that the handler declines: echo their messages, then send an error."""
 
     def go_on() -> None:
@@ -59,10 +59,10 @@ def answer(call: Call) -> None:
     go_on()
 
 
-def play(handler: ReadHandler, request: str, cuts: list[int]) -> Answer:
+def play(handler: ReadHandler, request: str, cuts: list[int]) -> Response:
     """Send one request, splitting the connection's bytes at *cuts*; return its response."""
     headers, body = REQUESTS[request]
-    with peer(handler, answer) as p:
+    with peer(handler, respond) as p:
         stream = p.send(body, headers)
         data = p.client.data_to_send()
         for begin, end in zip([0, *cuts], [*cuts, len(data)], strict=True):
@@ -70,7 +70,7 @@ def play(handler: ReadHandler, request: str, cuts: list[int]) -> Answer:
             while output := p.session.output(1000):
                 p.client.receive_data(output)
         p.exchange()
-        found = p.answers[stream]
+        found = p.responses[stream]
         assert found.closed
         # An error found early ends with a reset that stops the client; that depends on the cuts.
         found.reset_code = None

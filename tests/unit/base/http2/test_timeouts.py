@@ -48,9 +48,9 @@ def test_request_without_progress_times_out(echo: ModuleType, path: bytes, body:
         sweep(p, START_S + limits.request_idle_s_max - 0.1)
         assert p.session.call_count == 1
         sweep(p, START_S + limits.request_idle_s_max)
-        answer = p.answers[stream]
-        assert answer.status == Code.DEADLINE_EXCEEDED
-        assert answer.message == b"the request made no progress for 30 s"
+        response = p.responses[stream]
+        assert response.status == Code.DEADLINE_EXCEEDED
+        assert response.message == b"the request made no progress for 30 s"
         assert all(call.cancelled for call in p.calls)
         assert p.session.call_count == 0
         assert p.session.held_bytes == 0
@@ -62,7 +62,7 @@ def test_body_that_makes_no_progress_is_408() -> None:
         p.exchange()
         sweep(p, START_S)
         sweep(p, START_S + limits.request_idle_s_max)
-        assert p.answers[stream].headers[b":status"] == b"408"
+        assert p.responses[stream].headers[b":status"] == b"408"
         assert p.calls[0].cancelled
 
 
@@ -76,12 +76,12 @@ def test_slow_upload_completes_but_trickle_times_out(echo: ModuleType) -> None:
             sweep(p, now)
             now += limits.request_idle_s_max - 1
             p.client.send_data(slow, message[sent : sent + 6_000], end_stream=sent > 58_000)
-            if not p.answers[trickle].closed:
+            if not p.responses[trickle].closed:
                 p.client.send_data(trickle, b"\0")
             sent += 6_000
             p.exchange()
-        assert p.answers[slow].status == 0
-        assert p.answers[trickle].status == Code.DEADLINE_EXCEEDED
+        assert p.responses[slow].status == 0
+        assert p.responses[trickle].status == Code.DEADLINE_EXCEEDED
 
 
 def test_client_stream_may_be_silent_between_messages_only() -> None:
@@ -101,7 +101,7 @@ def test_client_stream_may_be_silent_between_messages_only() -> None:
         assert p.calls[0].next_message() == b"e"
         p.calls[0].finish()
         p.exchange()
-        assert p.answers[streams[0]].status == 0
+        assert p.responses[streams[0]].status == 0
 
 
 @pytest.mark.parametrize("native", [True, False])
@@ -116,10 +116,10 @@ def test_unread_response_is_reset(echo: ModuleType, native: bool) -> None:
         sweep(p, START_S)
         # Data that was already sent is freed.
         assert p.session.held_bytes < MIB - 30_000
-        sweep(p, START_S + limits.answer_idle_s_max - 1)
-        assert p.answers[stream].reset_code is None
-        sweep(p, START_S + limits.answer_idle_s_max)
-        assert p.answers[stream].reset_code == ngh2.ErrorCode.CANCEL
+        sweep(p, START_S + limits.response_idle_s_max - 1)
+        assert p.responses[stream].reset_code is None
+        sweep(p, START_S + limits.response_idle_s_max)
+        assert p.responses[stream].reset_code == ngh2.ErrorCode.CANCEL
         assert p.session.held_bytes == 0
 
 
@@ -128,12 +128,12 @@ def test_slowly_read_response_completes(echo: ModuleType) -> None:
         stream = p.send(large_reply(MIB), ECHO)
         p.exchange()
         now = START_S
-        while not p.answers[stream].closed:
+        while not p.responses[stream].closed:
             sweep(p, now)
-            now += limits.answer_idle_s_max - 1
+            now += limits.response_idle_s_max - 1
             p.client.acknowledge_received_data(65_000, stream)
             p.exchange()
-        assert p.answers[stream].messages == [b"r" * MIB]
+        assert p.responses[stream].messages == [b"r" * MIB]
 
 
 def test_postponed_call_times_out(echo: ModuleType) -> None:
@@ -142,10 +142,10 @@ def test_postponed_call_times_out(echo: ModuleType) -> None:
             p.send(large_reply(4 * MIB), ECHO)
         waits = p.send(frame(b"x"), ECHO)
         p.exchange()
-        for second in range(int(limits.answer_idle_s_max) + 1):
+        for second in range(int(limits.response_idle_s_max) + 1):
             sweep(p, START_S + second)
-        answer = p.answers[waits]
-        assert answer.status == Code.RESOURCE_EXHAUSTED or answer.messages == [b"x"]
+        response = p.responses[waits]
+        assert response.status == Code.RESOURCE_EXHAUSTED or response.messages == [b"x"]
         assert p.session.call_count == 0
 
 
@@ -175,7 +175,7 @@ def test_unread_response_times_out_sooner_under_memory_pressure(echo: ModuleType
         set_memory_max(2 * MIB)
         try:
             sweep(p, START_S)
-            sweep(p, START_S + limits.answer_idle_tight_s_max)
+            sweep(p, START_S + limits.response_idle_tight_s_max)
         finally:
             set_memory_max(whole)
-        assert p.answers[stream].reset_code == ngh2.ErrorCode.CANCEL
+        assert p.responses[stream].reset_code == ngh2.ErrorCode.CANCEL

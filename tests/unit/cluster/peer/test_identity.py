@@ -30,9 +30,9 @@ def refusal(caller: Identity, members: Members) -> Exception:
     """Return node 2's error when it dials node 1, which knows *members* and rejects it."""
     with pytest.raises(RefusedError) as caught:
         check(ONE, Handshake.FromString(caller.handshake(1, 5)), members)
-    answer = Handshake.FromString(ONE.handshake(2, 0, caught.value))
+    response = Handshake.FromString(ONE.handshake(2, 0, caught.value))
     with pytest.raises(RefusedError) as heard:
-        check(TWO, answer, Members({1: b""}))
+        check(TWO, response, Members({1: b""}))
     return heard.value
 
 
@@ -52,10 +52,10 @@ def test_node_learns_why_it_is_rejected() -> None:
     ],
 )
 def test_rejections_from_version_0_6_are_recognized_by_text(words: str, expected: type) -> None:
-    answer = Handshake.FromString(ONE.handshake(2, 0))
-    answer.refusal = words
+    response = Handshake.FromString(ONE.handshake(2, 0))
+    response.refusal = words
     with pytest.raises(expected):
-        check(TWO, answer, Members({1: b""}))
+        check(TWO, response, Members({1: b""}))
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_only_known_member_can_report_lost_state(
     unknown: Identity,
 ) -> None:
     words = RefusedError("node 2 has other directories than before")
-    answer = Handshake.FromString(unknown.handshake(2, 0, words))
+    response = Handshake.FromString(unknown.handshake(2, 0, words))
     with pytest.raises(RefusedError) as caught:
-        check(TWO, answer, Members({1: ONE.directory_id}))
+        check(TWO, response, Members({1: ONE.directory_id}))
     assert not isinstance(caught.value, LostStateError)

@@ -84,8 +84,8 @@ def told(node: int, directory_id: bytes, own: bytes, index: int = 9, cluster: in
     """Return a handshake that lists nodes 1, 3 and 4, with directory id *own* for node 1."""
     known = {1: own, 3: SECOND, 4: THIRD}
     members = Members(members=[Member(id=one, directory_id=id) for one, id in known.items()])
-    answerer = Identity(cluster, node, directory_id, b"a first run of x", members_as_of=index)
-    return Handshake.FromString(answerer.handshake(1, 5, members=members))
+    responder = Identity(cluster, node, directory_id, b"a first run of x", members_as_of=index)
+    return Handshake.FromString(responder.handshake(1, 5, members=members))
 
 
 def known_before(place: Path, *peers: int) -> tuple[Identity, KnownPeers]:
@@ -102,9 +102,9 @@ def test_newer_member_list_from_peer_is_adopted(tmp_path: Path) -> None:
     assert (own.members_as_of, known.directories) == (9, {3: SECOND, 4: THIRD})
     known.update_members(own, 7, Members(members=[Member(id=2)]))  # catching up on an older entry
     assert known.directories.keys() == {3, 4}
-    answer = known.newer_members(own, Handshake.FromString(OWN.handshake(1, 5)))
-    assert answer is not None
-    assert len(answer.members) == 3
+    response = known.newer_members(own, Handshake.FromString(OWN.handshake(1, 5)))
+    assert response is not None
+    assert len(response.members) == 3
     assert known.newer_members(own, Handshake()) is None  # an older version
 
 

@@ -70,7 +70,7 @@ class Node:
     def on_down(self, node: int) -> None:
         self.missed.append(node)
 
-    async def answer(self, question: bytes) -> bytes:
+    async def respond(self, question: bytes) -> bytes:
         return question[::-1]
 
 
@@ -223,7 +223,7 @@ def test_request_handler_is_cancelled_when_requester_gives_up(tmp_path: Path) ->
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             begun, given_up = asyncio.Event(), asyncio.Event()
 
-            async def answer(question: bytes) -> bytes:
+            async def respond(question: bytes) -> bytes:
                 begun.set()
                 try:
                     await asyncio.sleep(60)
@@ -231,7 +231,7 @@ def test_request_handler_is_cancelled_when_requester_gives_up(tmp_path: Path) ->
                     given_up.set()
                 return question
 
-            two.answer = answer
+            two.respond = respond
             asking = asyncio.create_task(one.transport.ask(2, b"abc"))
             await begun.wait()
             asking.cancel()
@@ -248,10 +248,10 @@ def test_request_fails_at_once_if_handler_raises(
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
 
-            async def answer(question: bytes) -> bytes:
+            async def respond(question: bytes) -> bytes:
                 raise RuntimeError("injected bug")
 
-            two.answer = answer
+            two.respond = respond
             begun_s = clock.monotonic()
             with pytest.raises(ConnectionResetError):
                 await one.transport.ask(2, b"abc")
@@ -336,8 +336,8 @@ def test_frames_replayed_from_earlier_connection_are_dropped(tmp_path: Path) -> 
             async def call() -> tuple[asyncio.StreamWriter, int]:
                 reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
                 writer.write(frame(0, identity(2).handshake(1, 5)))
-                answer = await reader.read(limits.peer_handshake_bytes_max)
-                return writer, Handshake.FromString(answer[HEAD.size :]).epoch
+                response = await reader.read(limits.peer_handshake_bytes_max)
+                return writer, Handshake.FromString(response[HEAD.size :]).epoch
 
             first, old_epoch = await call()
             late = frame(old_epoch, join([(GROUP, encode_message(beat(2, 1, b"late")))]))

@@ -79,7 +79,7 @@ class Neighbours:
     async def _ask(self, node: int, question: bytes) -> bytes:
         if node not in self.engines:
             raise ConnectionError(f"node {node} is not running")
-        return await self.engines[node].peers.answer(question)
+        return await self.engines[node].peers.respond(question)
 
     async def close(self) -> None:
         """Stop all nodes at once."""

@@ -663,8 +663,8 @@ def test_busy_table_does_not_block_another(tmp_path: Path) -> None:
             waiting = [propose(engine, group, slow) for _ in range(400)]
             await write(engine, put(b"key"), table=b"other")
             assert not all(one.done() for one in waiting)
-            answers = await asyncio.gather(*waiting)
-            assert [one.index for one in answers] == sorted(one.index for one in answers)
+            responses = await asyncio.gather(*waiting)
+            assert [one.index for one in responses] == sorted(one.index for one in responses)
 
     asyncio.run(run())
 

@@ -6,7 +6,7 @@ from typing import Any, cast
 import pytest
 
 from regatta.base.errors import TOO_BUSY, Reason, RegattaError, Unavailable
-from regatta.cluster.replica.forwarding import WriteForwarder, unanswered_ns
+from regatta.cluster.replica.forwarding import WriteForwarder, unacknowledged_ns
 from regatta.cluster.replica.replica import FutureWrite, Replica
 from regatta.raft import Entry, Message
 
@@ -96,21 +96,21 @@ def test_writes_are_resent_to_forgotten_leader(follower: Node, leader: Node) -> 
 def test_write_whose_rejection_is_lost_fails(follower: Node) -> None:
     def failed_at(time_ns: int) -> list[bytes]:
         return [
-            one.command for one in follower.forwarder.fail_unanswered(follower.replica, time_ns)
+            one.command for one in follower.forwarder.fail_unacknowledged(follower.replica, time_ns)
         ]
 
     follower.write(b"first")
-    assert failed_at(5 * unanswered_ns) == []
+    assert failed_at(5 * unacknowledged_ns) == []
     follower.write(b"second")
-    assert failed_at(6 * unanswered_ns - 1) == []
-    assert failed_at(6 * unanswered_ns) == [b"first"]
+    assert failed_at(6 * unacknowledged_ns - 1) == []
+    assert failed_at(6 * unacknowledged_ns) == [b"first"]
     assert [(error.reason, error.outcome) for error in follower.errors] == [
         ("NO_LEADER", "UNKNOWN")
     ]
     follower.core.last_index += 1  # this entry may be the second write
-    assert failed_at(7 * unanswered_ns) == []
+    assert failed_at(7 * unacknowledged_ns) == []
     follower.replica.applied += 1
-    assert failed_at(7 * unanswered_ns) == [b"second"]
+    assert failed_at(7 * unacknowledged_ns) == [b"second"]
 
 
 def test_writes_for_earlier_term_are_not_resent(follower: Node) -> None:

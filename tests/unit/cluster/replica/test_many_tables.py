@@ -121,7 +121,7 @@ def test_each_pass_handles_limited_number_of_groups(
         groups = await make_tables(engine)
         turns = Slices(monkeypatch, handler.run, handler._carry_out)
         written = Slices(monkeypatch, handler._take_appended, handler._deliver)
-        applied = Slices(monkeypatch, handler._take_applied, handler._answer)
+        applied = Slices(monkeypatch, handler._take_applied, handler._acknowledge)
         await asyncio.gather(*[propose(engine, group, put(b"key")) for group in groups])
         for slices in (turns, written, applied):
             assert max(slices.lengths) <= limits.slice_groups_max

@@ -128,14 +128,14 @@ def test_linearizable_read_needs_quorum(tmp_path: Path, monkeypatch: pytest.Monk
             await write(engine, put(b"key"))
             kv, context = KV(engine), Context([], "", None)
             request = RangeRequest(table=TABLE, key=b"key", linearizable=True)
-            answer = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
-            assert RangeResponse.FromString(answer).count == 1
+            response = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
+            assert RangeResponse.FromString(response).count == 1
             await lose_the_majority(engine)
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(kv.range(request, context), 0.2)
             request.linearizable = False
-            answer = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
-            assert RangeResponse.FromString(answer).count == 1
+            response = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
+            assert RangeResponse.FromString(response).count == 1
 
     virtual_time.run(run())
 

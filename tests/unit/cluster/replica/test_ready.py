@@ -284,10 +284,10 @@ def test_linearizable_read_begins_after_quorum_confirms_leader(tmp_path: Path) -
         assert read.begun == []
         heartbeat = next(message for message in member.sent if message.to == 2)
         assert heartbeat.type == MessageType.HEARTBEAT
-        answer = Message(
+        response = Message(
             MessageType.HEARTBEAT_RESP, to=1, sender=2, term=1, context=heartbeat.context
         )
-        member.handler.step(member.replica, answer)
+        member.handler.step(member.replica, response)
         member.handler.run()
         assert read.begun == [1]
 

@@ -95,7 +95,7 @@ def test_node_responds_to_held_renewals(
                     await engine.tables.delete(TABLE)
                 await wait_until_async(lambda: not engine.status.pending[0])
                 made.exchange()
-                held = list(made.answers.values())[5 * stream_count_min :]
+                held = list(made.responses.values())[5 * stream_count_min :]
                 assert {one.status for one in held} == {Code.UNAVAILABLE if is_deleted else Code.OK}
 
     virtual_time.run(run())

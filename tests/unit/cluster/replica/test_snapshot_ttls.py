@@ -28,14 +28,14 @@ def test_snapshot_transfer_preserves_expiry_times(
         await write_at_random(nodes.engines[1], random, 50)
         await nodes.engines[2].catch_up(TABLE)
 
-        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+        async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             request = PieceRequest.FromString(question)
             request.for_backup = True  # to get the small chunks
             found = await ask(node, request.SerializeToString())
             await write_at_random(nodes.engines[1], random, 20)
             return found
 
-        nodes.on_question = answer
+        nodes.on_question = respond
         await nodes.engines[2].peers.copy_tables(only=TABLE)
         assert len(nodes.asked) > 2
         await write_at_random(nodes.engines[1], random, 20)

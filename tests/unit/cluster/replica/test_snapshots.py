@@ -7,7 +7,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.cluster.members import member_changes
-from regatta.pb.peer_pb2 import PieceAnswer
+from regatta.pb.peer_pb2 import PieceResponse
 from regatta.raft import MessageType
 from regatta.tables.engine import Engine
 from testing import virtual_time
@@ -33,7 +33,7 @@ def test_transfer_resumes_after_entries_were_held_too_long(
         await nodes.start(1, 2)
         await write_all(nodes.engines[1], 0, 5)
 
-        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+        async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             if len(nodes.asked) == 1:
                 found = await ask(node, question)
                 await write_all(nodes.engines[1], 5, 10)
@@ -43,7 +43,7 @@ def test_transfer_resumes_after_entries_were_held_too_long(
                 await asyncio.sleep(1)
             return await ask(node, question)
 
-        nodes.on_question = answer
+        nodes.on_question = respond
         await nodes.engines[2].peers.copy_tables(only=TABLE)
         assert [request.index for request in nodes.asked].count(0) == 1
         assert pairs(nodes.engines[2]) == pairs(nodes.engines[1])
@@ -59,10 +59,10 @@ def test_invalid_chunks_are_retried_with_backoff(tmp_path: Path) -> None:
         await write_all(nodes.engines[1], 0, 1)
         await nodes.engines[2].catch_up(TABLE)
 
-        async def answer(_node: int, _question: bytes, _ask: Ask) -> bytes:
-            return PieceAnswer(piece=b"of another version").SerializeToString()
+        async def respond(_node: int, _question: bytes, _ask: Ask) -> bytes:
+            return PieceResponse(piece=b"of another version").SerializeToString()
 
-        nodes.on_question = answer
+        nodes.on_question = respond
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(nodes.engines[2].peers.copy_tables(), 1)
         assert 3 <= len(nodes.asked) < 10
@@ -84,12 +84,12 @@ def test_all_nodes_see_snapshot_progress(tmp_path: Path) -> None:
         await nodes.engines[2].catch_up(TABLE)
         is_told = asyncio.Event()
 
-        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+        async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             if len(nodes.asked) == 2:
                 await is_told.wait()
             return await ask(node, question)
 
-        nodes.on_question = answer
+        nodes.on_question = respond
         copying = asyncio.create_task(nodes.engines[2].peers.copy_tables())
         await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2)[0])
         copied, size = nodes.engines[1].status.copied_bytes(2)
@@ -115,12 +115,12 @@ def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None
             await write(nodes.engines[1], put(b"key"), table=name)
             await nodes.engines[2].catch_up(name)
 
-        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+        async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             if nodes.asked[-1].table in names:
-                return PieceAnswer(problem="the table is being restored").SerializeToString()
+                return PieceResponse(problem="the table is being restored").SerializeToString()
             return await ask(node, question)
 
-        nodes.on_question = answer
+        nodes.on_question = respond
         copying = [
             asyncio.create_task(nodes.engines[2].peers.copy_tables(only=name)) for name in names
         ]
@@ -140,11 +140,11 @@ def test_new_member_is_probed_once_per_heartbeat_during_its_transfer(tmp_path: P
         await nodes.start(1, 2)
         await write_all(nodes.engines[1], 0, 5)
 
-        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+        async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             await resumed.wait()
             return await ask(node, question)
 
-        nodes.on_question = answer
+        nodes.on_question = respond
         await nodes.engines[1].peers.reconciler.change(
             lambda members: member_changes.add(members, 3, "127.0.0.1:5012")
         )

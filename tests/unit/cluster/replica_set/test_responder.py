@@ -47,7 +47,7 @@ async def ask(
     responder: ReplicaSetResponder, kind: int = 0, **fields: object
 ) -> ReplicaSetResponse:
     request = ReplicaSetRequest(kind=kind, **{"cluster_name": "hub", **fields})
-    return await responder.answer(Handshake(cluster_id=1, request=request))
+    return await responder.respond(Handshake(cluster_id=1, request=request))
 
 
 def test_request_of_another_cluster_is_rejected() -> None:

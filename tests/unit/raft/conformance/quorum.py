@@ -7,7 +7,7 @@ from tests.unit.raft.conformance.describe import camel
 from tests.unit.raft.conformance.grammar import BadScenario, Directive, integer
 
 UNBOUNDED = 2**64 - 1
-ANSWERS = {"y": True, "n": False}
+RESPONSES = {"y": True, "n": False}
 
 
 class QuorumSuite:
@@ -57,8 +57,8 @@ def vote(directive: Directive) -> str:
         raise BadScenario("a vote is y, n or _")
     if complaint := halves.mismatch("_ny".index(value) for value in halves.values):
         return complaint
-    answers = zip(halves.voters, halves.values, strict=True)
-    votes = {voter: ANSWERS[value] for voter, value in answers if value != "_"}
+    responses = zip(halves.voters, halves.values, strict=True)
+    votes = {voter: RESPONSES[value] for voter, value in responses if value != "_"}
     result = vote_result(halves.first, halves.second, votes)
     text = f"Vote{camel(result.name)}\n"
     if vote_result(halves.second, halves.first, votes) != result:

@@ -41,12 +41,12 @@ def test_body_in_tiny_chunks_does_not_block_event_loop() -> None:
             )
             writer.write(b"1\r\nx\r\n" * chunks + b"0\r\n\r\n")
             iterations = 0
-            answer = asyncio.create_task(reader.readuntil(b"x" * chunks))
-            while not answer.done():
+            response = asyncio.create_task(reader.readuntil(b"x" * chunks))
+            while not response.done():
                 iterations += 1
                 await asyncio.sleep(0)
             assert iterations >= 20
-            assert answer.result().startswith(b"HTTP/1.1 200 OK\r\n")
+            assert response.result().startswith(b"HTTP/1.1 200 OK\r\n")
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
@@ -56,9 +56,9 @@ def test_nothing_is_parsed_after_a_malformed_request() -> None:
     async def scenario() -> None:
         async with connection() as (reader, writer):
             writer.write(b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 2000)
-            answer = await reader.read()
-            assert answer.startswith(b"HTTP/1.0 400 Bad Request\r\n")
-            assert answer.count(b"HTTP/") == 1
+            response = await reader.read()
+            assert response.startswith(b"HTTP/1.0 400 Bad Request\r\n")
+            assert response.count(b"HTTP/") == 1
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 

@@ -19,7 +19,7 @@ def router_of(*services: Service) -> Router:
     return Router(methods, wheel, Rest(methods, wheel))
 
 
-class Answer:
+class Response:
     """The response received on one stream so far."""
 
     def __init__(self, peer: "Peer", stream_id: int) -> None:
@@ -29,7 +29,7 @@ class Answer:
         self.reset_code: int | None = None
         self._ended = asyncio.get_running_loop().create_future()
 
-    async def end(self) -> "Answer":
+    async def end(self) -> "Response":
         """Wait until the stream is closed."""
         await self._ended
         return self
@@ -74,10 +74,10 @@ class Answer:
 
 
 class Peer:
-    """One connection. With *window_bytes*, the window only reopens on Answer.read()."""
+    """One connection. With *window_bytes*, the window only reopens on Response.read()."""
 
     def __init__(self, router: Router, window_bytes: int | None = None) -> None:
-        self.answers: dict[int, Answer] = {}
+        self.responses: dict[int, Response] = {}
         self.session = Session(None, router.connection("the peer"), self._output_due)
         self.client = ngh2.Connection(
             ngh2.Role.CLIENT,
@@ -89,27 +89,27 @@ class Peer:
         self.client.set_local_window_size(2**30)
         self.pump()
 
-    def call(self, path: str, *messages: bytes, end: bool = True, headers: tuple = ()) -> Answer:
+    def call(self, path: str, *messages: bytes, end: bool = True, headers: tuple = ()) -> Response:
         """Start a gRPC call with *messages*."""
-        answer = self._request("POST", path, (("content-type", "application/grpc"), *headers))
-        answer.send(*messages, end=end)
-        return answer
+        response = self._request("POST", path, (("content-type", "application/grpc"), *headers))
+        response.send(*messages, end=end)
+        return response
 
     def http(
         self, method: str, path: str, body: bytes = b"", headers: tuple = (), *, end: bool = True
-    ) -> Answer:
+    ) -> Response:
         """Send a plain HTTP request."""
-        answer = self._request(method, path, headers)
-        self.client.send_data(answer.stream_id, body, end_stream=end)
+        response = self._request(method, path, headers)
+        self.client.send_data(response.stream_id, body, end_stream=end)
         self.pump()
-        return answer
+        return response
 
-    def _request(self, method: str, path: str, headers: tuple) -> Answer:
+    def _request(self, method: str, path: str, headers: tuple) -> Response:
         pseudo = ((":method", method), (":scheme", "https"), (":authority", "x"), (":path", path))
         encoded = [(name.encode(), value.encode()) for name, value in (*pseudo, *headers)]
         stream_id = self.client.send_request(encoded)
-        self.answers[stream_id] = Answer(self, stream_id)
-        return self.answers[stream_id]
+        self.responses[stream_id] = Response(self, stream_id)
+        return self.responses[stream_id]
 
     def pump(self) -> None:
         """Pass bytes both ways until neither side has any."""
@@ -134,16 +134,16 @@ class Peer:
                 stream_id, headers
             ):
                 pairs = {name.decode(): value.decode() for name, value in headers}
-                self.answers[stream_id].headers |= pairs
+                self.responses[stream_id].headers |= pairs
             case ngh2.DataReceived():
-                answer = self.answers[event.stream_id]
-                answer.data += event.data
-                answer.unread_bytes += len(event.data)
+                response = self.responses[event.stream_id]
+                response.data += event.data
+                response.unread_bytes += len(event.data)
             case ngh2.StreamClosed(stream_id, error_code):
-                answer = self.answers[stream_id]
-                answer.reset_code = error_code
-                if not answer._ended.done():
-                    answer._ended.set_result(None)
+                response = self.responses[stream_id]
+                response.reset_code = error_code
+                if not response._ended.done():
+                    response._ended.set_result(None)
 
     def close(self) -> None:
         """Drop the connection abruptly."""

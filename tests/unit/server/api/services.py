@@ -144,7 +144,7 @@ def _kinds_file() -> FileDescriptorProto:
     file = FileDescriptorProto(name="tests/kinds.proto", package="tests", syntax="proto3")
     file.message_type.add(name="Data").field.add(name="data", number=1, type=12, label=1)
     service = file.service.add(name="Kinds")
-    for name, requests, answers in (
+    for name, requests, responses in (
         ("Unary", False, False),
         ("ServerStream", False, True),
         ("ClientStream", True, False),
@@ -155,7 +155,7 @@ def _kinds_file() -> FileDescriptorProto:
             input_type=".tests.Data",
             output_type=".tests.Data",
             client_streaming=requests,
-            server_streaming=answers,
+            server_streaming=responses,
         )
     return file
 

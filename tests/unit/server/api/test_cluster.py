@@ -35,12 +35,12 @@ class Tables:
 
 
 async def test_failed_table_is_listed_with_error_line():
-    answer = await ClusterService(Tables(), Member(id=1), {}).status(
+    response = await ClusterService(Tables(), Member(id=1), {}).status(
         StatusRequest(), Context([], "", None)
     )
-    assert list(answer.errors) == ["table \\xff: a part of its data is damaged"]
-    assert answer.tables["\\xff"].leader == "0"
-    fine = answer.tables["fine"]
+    assert list(response.errors) == ["table \\xff: a part of its data is damaged"]
+    assert response.tables["\\xff"].leader == "0"
+    fine = response.tables["fine"]
     assert (fine.logSize, fine.dbSize, fine.leader) == (10, 20, "1")
     assert (fine.raftTerm, fine.raftIndex, fine.raftAppliedIndex) == (2, 4, 3)
 

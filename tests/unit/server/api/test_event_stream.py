@@ -267,7 +267,7 @@ def test_errors_before_first_event_use_http_status(node: Daemon, kv: KV, version
         ("table_text=errors&resume_token=5", 400, "resume_token must be the resume_token of"),
         ("table_text=errors&since_revison=1", 400, "did you mean since_revision"),
     ):
-        answer = subprocess.run(
+        response = subprocess.run(
             [
                 *(*CURL, "--silent", version, "--write-out", "\n%{http_code}"),
                 *("--cacert", str(node.certificate.certificate_path)),
@@ -278,7 +278,7 @@ def test_errors_before_first_event_use_http_status(node: Daemon, kv: KV, version
             text=True,
             timeout=TIMEOUT_S,
         ).stdout
-        body, _, found = answer.rpartition("\n")
+        body, _, found = response.rpartition("\n")
         assert (found, bool(re.search(text, json.loads(body)["message"]))) == (str(status), True)
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 from regatta.base import limits
 from regatta.server.api.service import Policy
-from tests.unit.server.api.peer import Answer, Peer, router_of
+from tests.unit.server.api.peer import Peer, Response, router_of
 from tests.unit.server.api.services import Data, Kinds, Store, Upkeep
 
 together_max = limits.calls_begun_together_max
@@ -31,7 +31,7 @@ def peers(count: int) -> tuple[Noted, list[Peer]]:
     return held, [Peer(router) for _ in range(count)]
 
 
-def ask(peer: Peer, name: bytes, count: int = 1) -> list[Answer]:
+def ask(peer: Peer, name: bytes, count: int = 1) -> list[Response]:
     request = Data(data=name).SerializeToString()
     return [peer.call("/tests.Kinds/Unary", request) for _ in range(count)]
 
@@ -41,7 +41,7 @@ async def iterations(count: int) -> None:
         await asyncio.sleep(0)
 
 
-async def answered(held: Noted, *calls: Answer) -> None:
+async def responded(held: Noted, *calls: Response) -> None:
     held.go.set()
     for call in calls:
         assert (await call.end()).status == (0, "")
@@ -56,7 +56,7 @@ async def test_iteration_starts_few_calls_and_connections_alternate():
     # A later client with a few calls does not wait for all the earlier calls.
     assert held.begun.count(b"other") == 3
     assert len(held.begun) < 103
-    await answered(held, *calls)
+    await responded(held, *calls)
     one.close()
     other.close()
 
@@ -69,7 +69,7 @@ async def test_concurrent_calls_per_connection_are_limited():
     calls += ask(other, b"other")
     await iterations(4)
     assert held.begun[-1] == b"other"
-    await answered(held, *calls)
+    await responded(held, *calls)
     one.close()
     other.close()
 
@@ -81,7 +81,7 @@ async def test_call_reset_while_queued_never_starts():
     await iterations(100)
     late[0].reset()
     late[1].reset()
-    await answered(held, *calls, late[2])
+    await responded(held, *calls, late[2])
     assert held.begun.count(b"late") == 1
     one.close()
 
@@ -101,7 +101,7 @@ async def test_long_lived_streams_do_not_count_towards_limit():
     calls += ask(one, b"one")
     await iterations(200)
     assert held.begun == [b"one"]
-    await answered(held, *calls)
+    await responded(held, *calls)
     one.close()
 
 
@@ -127,7 +127,7 @@ async def test_requests_completed_together_are_admitted_over_several_iterations(
     await iterations(8)
     assert b"other" in held.begun
     assert len(held.begun) < 50
-    await answered(held, *calls)
+    await responded(held, *calls)
     assert len(held.begun) == 101
     one.close()
     other.close()

@@ -38,8 +38,8 @@ async def test_check_of_unknown_service_is_not_found(health):
 
 async def test_list_reports_all_services(health):
     health.set_serving(True)
-    answer = await health.list(pb.HealthListRequest(), None)
-    assert {name: item.status for name, item in answer.statuses.items()} == dict.fromkeys(
+    response = await health.list(pb.HealthListRequest(), None)
+    assert {name: item.status for name, item in response.statuses.items()} == dict.fromkeys(
         NAMES, Status.SERVING
     )
 

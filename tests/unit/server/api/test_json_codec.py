@@ -656,7 +656,7 @@ changes = st.builds(
     range_end=st.binary(max_size=3),
     revision=st.integers(0, 2**63 - 1),
 )  # fmt: skip
-answers = st.builds(
+responses = st.builds(
     regatta_pb2.WatchResponse,
     revision=st.integers(0, 9), changes=st.lists(changes, max_size=3), more=st.booleans(),
 ) | st.builds(
@@ -671,7 +671,7 @@ answers = st.builds(
 forms = st.builds(json_codec.Form, as_text=st.booleans(), defaults=st.booleans())
 
 
-@given(answers, forms)
+@given(responses, forms)
 def test_serialized_and_decoded_responses_give_same_json(message, form):
     encoded = message.SerializeToString()
     rest = json_codec.without_list(type(message), encoded)
@@ -679,12 +679,12 @@ def test_serialized_and_decoded_responses_give_same_json(message, form):
     assert json_codec.encode(rest, encoded, form) == json_codec.encode(message, form=form)
 
 
-@given(answers, forms)
+@given(responses, forms)
 def test_output_round_trips_in_every_form(message, form):
     assert decoded(type(message), json_codec.encode(message, form=form)) == message
 
 
-@given(answers)
+@given(responses)
 def test_defaults_match_json_format(message):
     expected = json_format.MessageToDict(
         message, preserving_proto_field_name=True, always_print_fields_with_no_presence=True

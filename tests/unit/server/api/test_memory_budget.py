@@ -44,13 +44,13 @@ class Makers:
         self.release = {}
         self.tasks = {}
 
-    def start(self, name: str, answer_bytes: int, output=None, request_bytes: int = 0) -> None:
+    def start(self, name: str, response_bytes: int, output=None, request_bytes: int = 0) -> None:
         self.release[name] = asyncio.Event()
-        make = self._make(name, answer_bytes, output or Open(), request_bytes)
+        make = self._make(name, response_bytes, output or Open(), request_bytes)
         self.tasks[name] = asyncio.create_task(make)
 
-    async def _make(self, name, answer_bytes, output, request_bytes) -> None:
-        async with self.room.reserve(answer_bytes, request_bytes, output):
+    async def _make(self, name, response_bytes, output, request_bytes) -> None:
+        async with self.room.reserve(response_bytes, request_bytes, output):
             self.inside.append(name)
             await self.release[name].wait()
             self.inside.remove(name)

@@ -41,15 +41,17 @@ async def ask(reflection, **request):
     async def requests():
         yield request_class(host="localhost", **request)
 
-    [answer] = [answer async for answer in reflection.server_reflection_info(requests(), None)]
-    assert answer.valid_host == "localhost"
-    assert answer.original_request == request_class(host="localhost", **request)
+    [response] = [
+        response async for response in reflection.server_reflection_info(requests(), None)
+    ]
+    assert response.valid_host == "localhost"
+    assert response.original_request == request_class(host="localhost", **request)
     # The two versions are wire-compatible.
-    return reflection_pb2.ServerReflectionResponse.FromString(answer.SerializeToString())
+    return reflection_pb2.ServerReflectionResponse.FromString(response.SerializeToString())
 
 
-def file_names(answer) -> list[str]:
-    files = answer.file_descriptor_response.file_descriptor_proto
+def file_names(response) -> list[str]:
+    files = response.file_descriptor_response.file_descriptor_proto
     return [FileDescriptorProto.FromString(file).name for file in files]
 
 
@@ -71,15 +73,15 @@ def test_both_versions_have_their_own_names():
 
 
 async def test_exactly_the_served_services_are_listed(reflection):
-    answer = await ask(reflection, list_services="")
-    assert [service.name for service in answer.list_services_response.service] == NAMES
+    response = await ask(reflection, list_services="")
+    assert [service.name for service in response.list_services_response.service] == NAMES
 
 
 async def test_file_is_found_by_name_with_its_imports(reflection):
-    answer = await ask(reflection, file_by_filename="regatta/pb/regatta.proto")
-    assert file_names(answer) == REGATTA_FILES
-    answer = await ask(reflection, file_by_filename="regatta/pb/mvcc.proto")
-    assert file_names(answer) == ["regatta/pb/mvcc.proto"]
+    response = await ask(reflection, file_by_filename="regatta/pb/regatta.proto")
+    assert file_names(response) == REGATTA_FILES
+    response = await ask(reflection, file_by_filename="regatta/pb/mvcc.proto")
+    assert file_names(response) == ["regatta/pb/mvcc.proto"]
 
 
 @pytest.mark.parametrize(
@@ -96,15 +98,15 @@ async def test_file_is_found_by_every_kind_of_symbol(reflection, symbol):
     "symbol", ["mvcc.v1.RequestOp.Put", "mvcc.v1.Compare.target_union", "mvcc.v1.RequestOp.Put.key"]
 )
 async def test_symbols_of_imported_files_are_found(reflection, symbol):
-    answer = await ask(reflection, file_containing_symbol=symbol)
-    assert file_names(answer) == ["regatta/pb/mvcc.proto"]
+    response = await ask(reflection, file_containing_symbol=symbol)
+    assert file_names(response) == ["regatta/pb/mvcc.proto"]
 
 
 @pytest.mark.parametrize("name", NAMES)
 async def test_service_files_build_working_pool(reflection, name):
-    answer = await ask(reflection, file_containing_symbol=name)
+    response = await ask(reflection, file_containing_symbol=name)
     pool = DescriptorPool()
-    for data in reversed(answer.file_descriptor_response.file_descriptor_proto):
+    for data in reversed(response.file_descriptor_response.file_descriptor_proto):
         pool.Add(FileDescriptorProto.FromString(data))
     assert pool.FindServiceByName(name).full_name == name
 
@@ -122,15 +124,15 @@ async def test_service_files_build_working_pool(reflection, name):
     ids=str,
 )
 async def test_not_found_is_reported_inside_response(reflection, request_fields):
-    answer = await ask(reflection, **request_fields)
-    assert answer.WhichOneof("message_response") == "error_response"
-    assert answer.error_response.error_code == 5
-    assert answer.error_response.error_message.startswith("not found: ")
+    response = await ask(reflection, **request_fields)
+    assert response.WhichOneof("message_response") == "error_response"
+    assert response.error_response.error_code == 5
+    assert response.error_response.error_message.startswith("not found: ")
 
 
 async def test_message_without_extensions_has_empty_extension_list(reflection):
-    answer = await ask(reflection, all_extension_numbers_of_type="regatta.v1.RangeRequest")
-    numbers = answer.all_extension_numbers_response
+    response = await ask(reflection, all_extension_numbers_of_type="regatta.v1.RangeRequest")
+    numbers = response.all_extension_numbers_response
     assert (numbers.base_type_name, list(numbers.extension_number)) == (
         "regatta.v1.RangeRequest",
         [],
@@ -150,8 +152,8 @@ async def test_stream_responds_to_requests_in_order(reflection):
         for symbol in asked:
             yield request_class(file_containing_symbol=symbol)
 
-    answers = [answer async for answer in reflection.server_reflection_info(requests(), None)]
-    assert [answer.original_request.file_containing_symbol for answer in answers] == asked
+    responses = [response async for response in reflection.server_reflection_info(requests(), None)]
+    assert [response.original_request.file_containing_symbol for response in responses] == asked
 
 
 def test_extensions_are_found_by_type_and_number():

@@ -50,7 +50,7 @@ def test_txn_size_is_larger_branch_up_to_limit():
     assert of_txn(request) == max(2 * pair_bytes_max, limits.page_bytes_max)
     assert of_txn(pb.TxnRequest()) == 0
     many = pb.TxnRequest(success=[RANGE] * 100)
-    assert of_txn(many) == limits.txn_answer_bytes_max
+    assert of_txn(many) == limits.txn_response_bytes_max
 
 
 def test_large_read_only_txn_counts_its_own_size():

@@ -34,11 +34,11 @@ class Node:
         """Return the status and the parsed body."""
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
         names = {name.replace("_", "-"): value for name, value in headers.items()}
-        status, response_headers, answer = await self.rest.handle("POST", path, names, data)
+        status, response_headers, response = await self.rest.handle("POST", path, names, data)
         how_to_ask = [("WWW-Authenticate", "Bearer")] if status == 401 else []
-        read = [("Regatta-Read-Revision", "0")] if b"key not found" in answer else []
+        read = [("Regatta-Read-Revision", "0")] if b"key not found" in response else []
         assert response_headers == [("Content-Type", "application/json"), *how_to_ask, *read]
-        return status, json.loads(answer)
+        return status, json.loads(response)
 
 
 @pytest.fixture
@@ -78,9 +78,9 @@ async def test_range_returns_put_value(node):
 
 @pytest.mark.parametrize("query", ["ttl=30", "text=1&ttl_ms=30", "cas=0", "nx", "value_text=a"])
 async def test_field_in_post_url_is_rejected(node, query):
-    status, answer = await node.post(f"/v1/kv/put?{query}", PAIR)
+    status, response = await node.post(f"/v1/kv/put?{query}", PAIR)
     assert (status, node.store.tables) == (400, {})
-    assert answer["message"].startswith("the fields of a POST belong in its JSON body; ")
+    assert response["message"].startswith("the fields of a POST belong in its JSON body; ")
 
 
 @pytest.mark.parametrize("query", ["trace=1", "defaults=0", "table=table_1"])
@@ -97,14 +97,14 @@ async def test_missing_key_is_not_found(node):
 
 async def test_empty_range_is_not_an_error(node):
     node.store.tables[b"table_1"] = {}
-    answer = await node.post("/v1/kv/range", PAIR | {"range_end": b64(b"\0")})
-    assert answer == (200, {"header": HEADER})
+    response = await node.post("/v1/kv/range", PAIR | {"range_end": b64(b"\0")})
+    assert response == (200, {"header": HEADER})
 
 
 async def test_count_only_finds_existing_key(node):
     node.store.tables[b"table_1"] = {b"key_1": b""}
-    answer = await node.post("/v1/kv/range", PAIR | {"countOnly": True})
-    assert answer == (200, {"header": HEADER, "count": "1"})
+    response = await node.post("/v1/kv/range", PAIR | {"countOnly": True})
+    assert response == (200, {"header": HEADER, "count": "1"})
 
 
 async def test_unknown_table_is_not_found(node):
@@ -163,11 +163,11 @@ async def test_text_fields_need_no_base64(node):
     pair = {"table_text": "table_1", "key_text": "key_1"}
     await node.post("/v1/kv/put", pair | {"value_text": "é"})
     assert node.store.tables == {b"table_1": {b"key_1": "é".encode()}}
-    _, answer = await node.post("/v1/kv/range?pretty&text=1", pair)
-    assert answer["kvs"] == [{"key_text": "key_1", "value_text": "é"}]
+    _, response = await node.post("/v1/kv/range?pretty&text=1", pair)
+    assert response["kvs"] == [{"key_text": "key_1", "value_text": "é"}]
     for query in ("", "?text=0", "?context=1"):
-        _, answer = await node.post(f"/v1/kv/range{query}", pair)
-        assert answer["kvs"] == [{"key": "a2V5XzE=", "value": "w6k="}]
+        _, response = await node.post(f"/v1/kv/range{query}", pair)
+        assert response["kvs"] == [{"key": "a2V5XzE=", "value": "w6k="}]
 
 
 async def test_defaults_are_returned_on_request(node):
@@ -213,8 +213,8 @@ async def test_error_json_is_compact_and_ordered(node):
 
 async def test_unexpected_exception_is_logged_once_and_hidden_from_client(node, caplog):
     node.upkeep.failure = RuntimeError("secret")
-    answer = await node.post("/v1/maintenance/hash")
-    assert answer == failure(Code.INTERNAL, "internal error")
+    response = await node.post("/v1/maintenance/hash")
+    assert response == failure(Code.INTERNAL, "internal error")
     [record] = caplog.records
     assert (record.name, record.levelno) == ("server.api", logging.ERROR)
     assert "secret" in caplog.text
@@ -227,16 +227,16 @@ async def test_grpc_timeout_header_sets_deadline(node, monkeypatch):
 
     monkeypatch.setattr(node.store, "put", forever)
     node.rest = Rest(methods_of([node.store, Names(), node.upkeep]), TimerWheel())
-    answer = await node.post("/v1/kv/put", {}, Grpc_Timeout="30m")
-    assert answer == failure(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
+    response = await node.post("/v1/kv/put", {}, Grpc_Timeout="30m")
+    assert response == failure(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
     _, told = await node.post("/v1/kv/put", {"prev_kv": True}, grpc_timeout="30000u")
     assert told["error"] == "context deadline exceeded: the write may still take effect"
 
 
 @pytest.mark.parametrize("text", ["", "5", "m", "-5m", "5s", "123456789m", "5m ", "٣m"])
 async def test_malformed_timeout_is_invalid_argument(node, text):
-    answer = await node.post("/v1/maintenance/hash", b"", Grpc_Timeout=text)
-    assert answer == failure(Code.INVALID_ARGUMENT, f"invalid grpc-timeout: {text}")
+    response = await node.post("/v1/maintenance/hash", b"", Grpc_Timeout=text)
+    assert response == failure(Code.INVALID_ARGUMENT, f"invalid grpc-timeout: {text}")
 
 
 async def test_metadata_is_passed_on_and_other_headers_are_not(node):
@@ -262,8 +262,8 @@ async def test_token_may_contain_any_bytes(node):
 async def test_two_mebibyte_value_round_trips(node):
     value = b64(bytes(range(256)) * (limits.value_bytes_max // 256))
     assert (await node.post("/v1/kv/put", PAIR | {"value": value}))[0] == 200
-    _, answer = await node.post("/v1/kv/range", PAIR)
-    assert answer["kvs"][0]["value"] == value
+    _, response = await node.post("/v1/kv/range", PAIR)
+    assert response["kvs"][0]["value"] == value
 
 
 async def test_decoding_large_body_does_not_block_event_loop(node, monkeypatch):
@@ -286,8 +286,8 @@ async def test_large_requests_and_responses_reserve_memory(node):
     asked = []
 
     @asynccontextmanager
-    async def reserve(answer_bytes_max, request_bytes):
-        asked.append((answer_bytes_max, request_bytes))
+    async def reserve(response_bytes_max, request_bytes):
+        asked.append((response_bytes_max, request_bytes))
         yield
 
     node.store.policies = Store.policies | {"Range": Policy(5, lambda request: 1000)}
@@ -297,5 +297,5 @@ async def test_large_requests_and_responses_reserve_memory(node):
     large = small + b" " * limits.slice_bytes_max
     for path, body in [("range", small), ("range", large), ("put", small)]:
         assert (await rest.handle("POST", f"/v1/kv/{path}", {}, body, reserve=reserve))[0] == 200
-    answer = 1000 * json_size_factor
-    assert asked == [(answer, len(small)), (len(large), len(large)), (answer, len(large))]
+    response = 1000 * json_size_factor
+    assert asked == [(response, len(small)), (len(large), len(large)), (response, len(large))]

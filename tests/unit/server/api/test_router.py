@@ -16,7 +16,7 @@ from regatta.server.api.service import Policy, methods_of
 from regatta.server.api.standard import with_standard_services
 from regatta.server.api.timeouts import tick_s
 from testing.selection import mostly_long
-from tests.unit.server.api.peer import Answer, Peer, router_of
+from tests.unit.server.api.peer import Peer, Response, router_of
 from tests.unit.server.api.services import Data, Kinds, Store, Upkeep
 
 pytestmark = pytest.mark.usefixtures("frozen_time")
@@ -74,25 +74,25 @@ class Held:
 
 async def test_unary_call_has_one_response(kinds):
     peer = connected(kinds)
-    answer = await peer.call("/tests.Kinds/Unary", data(b"x")).end()
-    assert (answer.status, answer.messages) == ((0, ""), [data(b"x")])
+    response = await peer.call("/tests.Kinds/Unary", data(b"x")).end()
+    assert (response.status, response.messages) == ((0, ""), [data(b"x")])
     peer.close()
 
 
 async def test_serialized_response_is_sent_unchanged():
     peer = connected()
     request = regatta_pb2.PutRequest(table=b"t", key=b"k", value=b"v").SerializeToString()
-    answer = await peer.call("/regatta.v1.KV/Put", request).end()
-    assert regatta_pb2.PutResponse.FromString(answer.messages[0]).header.shard_id == 10001
+    response = await peer.call("/regatta.v1.KV/Put", request).end()
+    assert regatta_pb2.PutResponse.FromString(response.messages[0]).header.shard_id == 10001
     peer.close()
 
 
 @pytest.mark.parametrize("count", [0, 1, 5])
 async def test_server_stream_sends_all_responses_in_order(kinds, count):
     peer = connected(kinds)
-    answer = await peer.call("/tests.Kinds/ServerStream", data(bytes([count]))).end()
-    assert answer.status == (0, "")
-    assert answer.messages == [data(bytes([number])) for number in range(count)]
+    response = await peer.call("/tests.Kinds/ServerStream", data(bytes([count]))).end()
+    assert response.status == (0, "")
+    assert response.messages == [data(bytes([number])) for number in range(count)]
     peer.close()
 
 
@@ -112,18 +112,18 @@ async def test_client_stream_receives_all_requests_in_order(kinds, count):
 async def test_unknown_fields_are_discarded(kinds):
     peer = connected(kinds)
     unknown = b"\x7a\xa0\x8d\x06" + bytes(100_000)
-    answer = await peer.call("/tests.Kinds/Unary", unknown + data(b"x")).end()
-    assert answer.messages == [data(b"x")]
-    answer = await peer.call("/tests.Kinds/Unary", data(b"x") + b"\x78\x01" * 50_000).end()
-    assert answer.status == (3, "the request has too many unknown or duplicate fields")
+    response = await peer.call("/tests.Kinds/Unary", unknown + data(b"x")).end()
+    assert response.messages == [data(b"x")]
+    response = await peer.call("/tests.Kinds/Unary", data(b"x") + b"\x78\x01" * 50_000).end()
+    assert response.status == (3, "the request has too many unknown or duplicate fields")
     peer.close()
 
 
 async def test_method_can_limit_request_size():
     peer = connected(Kinds(Unary=Policy(5, request_bytes_max=100)))
     assert (await peer.call("/tests.Kinds/Unary", data(bytes(98))).end()).status == (0, "")
-    answer = await peer.call("/tests.Kinds/Unary", data(bytes(99))).end()
-    assert answer.status == (3, "cannot decode tests.Data: the message is larger than 100 bytes")
+    response = await peer.call("/tests.Kinds/Unary", data(bytes(99))).end()
+    assert response.status == (3, "cannot decode tests.Data: the message is larger than 100 bytes")
     peer.close()
 
 
@@ -244,7 +244,7 @@ async def test_client_errors_are_not_logged(caplog):
 # Deadlines
 
 
-async def ended_after(seconds: float, call: Answer) -> Answer:
+async def ended_after(seconds: float, call: Response) -> Response:
     """Wait for a new call to end, which must happen within one tick after *seconds*."""
     begun_s = clock.monotonic()
     await call.end()
@@ -557,7 +557,7 @@ async def test_small_responses_are_built_concurrently(kinds):
 
 
 async def test_connections_do_not_wait_for_each_other():
-    kinds = Kinds(Unary=Policy(30, lambda request: limits.txn_answer_bytes_max))
+    kinds = Kinds(Unary=Policy(30, lambda request: limits.txn_response_bytes_max))
     kinds.unary = held = Held()
     router = router_of(Store(), Upkeep(), kinds)
     peers = [Peer(router) for _ in range(3)]
@@ -622,13 +622,13 @@ async def test_unread_stream_expires():
 
 async def test_plain_http_goes_to_rest():
     peer = connected()
-    answer = await peer.http("POST", "/v1/maintenance/reset", b"{}").end()
-    assert (answer.headers[":status"], bytes(answer.data)) == ("200", b"{}")
-    assert answer.headers["content-type"] == "application/json"
-    answer = await peer.http("GET", "/v1/maintenance/reset").end()
-    assert (answer.headers[":status"], answer.headers["allow"]) == ("405", "POST")
-    answer = await peer.http("POST", "/").end()
-    assert (answer.headers[":status"], json.loads(answer.data)["code"]) == ("404", 5)
+    response = await peer.http("POST", "/v1/maintenance/reset", b"{}").end()
+    assert (response.headers[":status"], bytes(response.data)) == ("200", b"{}")
+    assert response.headers["content-type"] == "application/json"
+    response = await peer.http("GET", "/v1/maintenance/reset").end()
+    assert (response.headers[":status"], response.headers["allow"]) == ("405", "POST")
+    response = await peer.http("POST", "/").end()
+    assert (response.headers[":status"], json.loads(response.data)["code"]) == ("404", 5)
     peer.close()
 
 

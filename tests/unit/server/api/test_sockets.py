@@ -107,10 +107,10 @@ async def test_grpcurl_reads_back_its_put(grpcurl):
         put = json.dumps(pair | {"value": "dGFibGVfMXZhbHVlXzE="})
         await grpcurl("-d", put, node.address, "regatta.v1.KV/Put")
         for method in ("Range", "IterateRange"):
-            answer = json.loads(
+            response = json.loads(
                 await grpcurl("-d", json.dumps(pair), node.address, f"regatta.v1.KV/{method}")
             )
-            assert answer["kvs"] == [{"key": pair["key"], "value": "dGFibGVfMXZhbHVlXzE="}]
+            assert response["kvs"] == [{"key": pair["key"], "value": "dGFibGVfMXZhbHVlXzE="}]
 
 
 async def test_grpcio_reflection_client_finds_services():
@@ -195,7 +195,7 @@ SERVED = {path: route for path, route in ROUTES.items() if "/history/" not in pa
 @needs_curl
 @pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge"])
 @pytest.mark.parametrize(
-    ("arguments", "status", "answer"),
+    ("arguments", "status", "response"),
     [
         (["-d", "{}", "maintenance/reset"], 200, "{}"),
         (["kv/range"], 405, error(12, USE_POST, "UNKNOWN_METHOD")),
@@ -213,9 +213,9 @@ SERVED = {path: route for path, route in ROUTES.items() if "/history/" not in pa
     ],
 )
 @pytest.mark.quick_cases(2)
-async def test_curl_gets_same_response_over_http1_and_http2(version, arguments, status, answer):
+async def test_curl_gets_same_response_over_http1_and_http2(version, arguments, status, response):
     async with running() as node:
         *options, path = arguments
         url = f"http://{node.address}/v1/{path}"
         output = await output_of("curl", "-s", version, "-w", "|%{http_code}", *options, url)
-        assert output.decode() == f"{answer}|{status}"
+        assert output.decode() == f"{response}|{status}"

@@ -243,7 +243,7 @@ def test_unread_response_times_out(certificate: tuple[Path, Path], encrypted: bo
     async def scenario() -> None:
         async with node(tls_context(*certificate) if encrypted else None) as n:
             with await request_large_response(n, encrypted=encrypted):
-                await asyncio.sleep(limits.answer_idle_s_max)
+                await asyncio.sleep(limits.response_idle_s_max)
                 assert n.listener.connection_count == 1
                 # One sweep notices the stall, and a later one closes the connection.
                 await asyncio.sleep(3 * limits.sweep_interval_s)
@@ -259,7 +259,7 @@ def test_unread_response_times_out_on_uvloop(
 ) -> None:
     async def scenario() -> None:
         async with node(tls_context(*certificate) if encrypted else None) as n:
-            n.listener.answer_idle_s_max = 0.5
+            n.listener.response_idle_s_max = 0.5
             with await request_large_response(n, encrypted=encrypted):
                 await wait_until_async(lambda: not n.listener.connection_count)
 
@@ -298,7 +298,7 @@ def burst(port: int, count: int) -> Iterator[list[socket.socket]]:
         yield peers
 
 
-async def assert_answered(peers: list[socket.socket]) -> None:
+async def assert_served(peers: list[socket.socket]) -> None:
     for peer in peers:
         assert b" 400 " in await asyncio.get_running_loop().sock_recv(peer, 1024)
 
@@ -311,7 +311,7 @@ def test_burst_beyond_handshake_limit_waits_to_be_accepted(
     async def scenario() -> None:
         async with node(tls_context(*certificate)) as n:
             with burst(n.port, 120) as peers:
-                await assert_answered(peers)
+                await assert_served(peers)
             assert n.listener.slots.displaced_count == 0
 
     run(scenario)
@@ -352,10 +352,10 @@ def test_wait_for_busy_node_does_not_count_towards_handshake_timeout(
     async def scenario() -> None:
         async with node(tls_context(*certificate)) as n:
             with burst(n.port, 40) as peers:
-                answers = asyncio.create_task(assert_answered(peers))
-                while not answers.done():
+                responses = asyncio.create_task(assert_served(peers))
+                while not responses.done():
                     virtual_time.advance(acceptor.handshake_timeout_s / 10)
                     await asyncio.sleep(0)
-                await answers
+                await responses
 
     run_on_virtual_time(scenario())

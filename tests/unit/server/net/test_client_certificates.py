@@ -96,8 +96,8 @@ async def call(port: Port, client: Path) -> bytes:
     target = f"localhost:{port.number}"
     options = (("grpc.use_local_subchannel_pool", 1), ("grpc.enable_retries", 0))
     async with grpc.aio.secure_channel(target, credentials(client), options) as channel:
-        answer: bytes = await channel.unary_unary("/test.Echo/Echo")(b"hello", timeout=TIMEOUT_S)
-        return answer
+        response: bytes = await channel.unary_unary("/test.Echo/Echo")(b"hello", timeout=TIMEOUT_S)
+        return response
 
 
 def test_client_is_identified_by_certificate_name(authority: Authority) -> None:
@@ -165,9 +165,9 @@ def test_required_certificate_name_is_enforced(
         async with port(authority.directory / "localhost", required_names) as opened:
             assert (await opened.ask(authority.directory / "alice")).endswith(b"welcome")
             assert await call(opened, authority.directory / "alice") == b"hello"
-            answer = (await opened.ask(authority.directory / "bob")).decode()
-            assert answer.startswith("HTTP/1.1 403 ")
-            assert problem in answer.replace('\\"', '"')
+            response = (await opened.ask(authority.directory / "bob")).decode()
+            assert response.startswith("HTTP/1.1 403 ")
+            assert problem in response.replace('\\"', '"')
             with pytest.raises(grpc.aio.AioRpcError, match=problem.replace(".", r"\.")) as caught:
                 await call(opened, authority.directory / "bob")
             assert caught.value.code() is grpc.StatusCode.PERMISSION_DENIED

@@ -120,9 +120,9 @@ def test_large_response_waits_as_long_as_for_any_reader(
         requests = Http2Requests(GET)
         client, call = await port.send(requests.data if protocol == "h2" else request())
         call.respond(200, [], LARGE)
-        await asyncio.sleep(limits.answer_idle_s_max + (-5 if reads else 5))
+        await asyncio.sleep(limits.response_idle_s_max + (-5 if reads else 5))
         if reads:
-            parse = requests.answers if protocol == "h2" else parse_responses
+            parse = requests.responses if protocol == "h2" else parse_responses
             assert parse(await asyncio.to_thread(client.read_all))[0].body == LARGE
         else:
             assert port.is_unused
@@ -144,7 +144,7 @@ def test_unread_end_of_a_response_holds_no_connection(run: Run) -> None:
             port.connection.flush()
         call.end_response()
         port.connection.flush()
-        await asyncio.sleep(limits.answer_idle_s_max + 5)
+        await asyncio.sleep(limits.response_idle_s_max + 5)
         assert port.is_unused
         client.socket.close()
 
@@ -182,7 +182,7 @@ def test_slow_http2_calls_get_their_responses(run: Run) -> None:
         client, _ = await port.send(requests.data)
         await asyncio.sleep(3 * RESULT_TIMEOUT_S)
         port.echo_all()
-        plain, call = requests.answers(await asyncio.to_thread(client.read_all))
+        plain, call = requests.responses(await asyncio.to_thread(client.read_all))
         assert (plain.body, plain.closed) == (b"h2:", True)
         assert (call.messages, call.status) == ([b"message"], 0)
 
@@ -222,8 +222,8 @@ def test_http2_stream_without_a_timeout_is_complete(run: Run) -> None:
         await asyncio.sleep(RESULT_TIMEOUT_S)
         call.send_data(b"rest", encoded=False)
         call.end_response()
-        (answer,) = requests.answers(await asyncio.to_thread(client.read_all))
-        assert (answer.body, answer.closed) == (b"rest", True)
+        (response,) = requests.responses(await asyncio.to_thread(client.read_all))
+        assert (response.body, response.closed) == (b"rest", True)
 
     run(scenario)
 

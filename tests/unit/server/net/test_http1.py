@@ -74,12 +74,12 @@ def test_body_in_tiny_chunks_does_not_block_event_loop() -> None:
                 return await reader.readexactly(chunks)
 
             iterations = 0
-            answer = asyncio.create_task(read_body())
-            while not answer.done():
+            response = asyncio.create_task(read_body())
+            while not response.done():
                 iterations += 1
                 await asyncio.sleep(0)
             assert iterations >= 20
-            assert answer.result() == b"x" * chunks
+            assert response.result() == b"x" * chunks
             writer.close()
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
@@ -90,9 +90,9 @@ def test_nothing_is_parsed_after_a_malformed_request() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 200_000)
-            answer = await reader.read()
-            assert answer.startswith(b"HTTP/1.1 431 Request Header Fields Too Large\r\n")
-            assert answer.count(b"HTTP/") == 1
+            response = await reader.read()
+            assert response.startswith(b"HTTP/1.1 431 Request Header Fields Too Large\r\n")
+            assert response.count(b"HTTP/") == 1
             writer.close()
 
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
@@ -183,7 +183,7 @@ def test_slow_client_gets_last_response_before_close(certificate: tuple[Path, Pa
                 )
                 writer.write(request(b"GET", b"/%d" % size, b"Connection: close"))
                 readers.append((reader, writer))
-            await asyncio.sleep(limits.answer_idle_s_max / 2)
+            await asyncio.sleep(limits.response_idle_s_max / 2)
             for size, (reader, writer) in zip(sizes, readers, strict=True):
                 assert len((await reader.read()).partition(b"\r\n\r\n")[2]) == size
                 writer.close()

@@ -144,9 +144,9 @@ def test_stop_sends_connection_close_to_http1_clients() -> None:
             await asyncio.sleep(0.99 * DRAIN_TIMEOUT_S)
             start = clock.monotonic()
             writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-            answer = await reader.read()
-            assert answer.startswith(b"HTTP/1.1 200 OK\r\n")
-            assert b"connection: close\r\n" in answer.lower()
+            response = await reader.read()
+            assert response.startswith(b"HTTP/1.1 200 OK\r\n")
+            assert b"connection: close\r\n" in response.lower()
             writer.close()
             await stopping
             assert clock.monotonic() == start
@@ -321,16 +321,16 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
         listener = await listen("127.0.0.1", 0, None, None, lambda peer: calls.append, lambda: 0.3)
         port = listener.addresses[0][1]
         async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
-            answers = []
+            responses = []
             # Repeat until a call arrives on a new connection, while the first one stays open.
             while listener.connection_count < 2:
-                answers.append(channel.unary_unary(f"/t/{len(answers)}")(b"x"))
-                await wait_until_async(lambda: len(calls) >= len(answers))
+                responses.append(channel.unary_unary(f"/t/{len(responses)}")(b"x"))
+                await wait_until_async(lambda: len(calls) >= len(responses))
                 await asyncio.sleep(0.5)
             for call in calls:
                 call.send_message(call.path)
                 call.finish()
-            assert await asyncio.gather(*answers) == [b"/t/%d" % n for n in range(len(answers))]
+            assert await asyncio.gather(*responses) == [b"/t/%d" % n for n in range(len(responses))]
             await wait_until_async(lambda: not listener.connection_count)
         await listener.stop(1)
 

@@ -125,9 +125,9 @@ async def ask(
 ) -> tuple[int, bytes]:
     """Send an HTTP/1.1 request with a body; return the response."""
     writer.write(f"POST /v1/x HTTP/1.1\r\n{head}Content-Length: 4\r\n\r\nbody".encode())
-    answer = await reader.readuntil(b"\r\n\r\n")
-    length = answer.lower().partition(b"content-length: ")[2].partition(b"\r")[0]
-    return int(answer.split()[1]), await reader.readexactly(int(length))
+    response = await reader.readuntil(b"\r\n\r\n")
+    length = response.lower().partition(b"content-length: ")[2].partition(b"\r")[0]
+    return int(response.split()[1]), await reader.readexactly(int(length))
 
 
 def test_rejected_http1_request_does_not_affect_the_others_of_its_connection() -> None:

@@ -100,21 +100,21 @@ def test_grpc_client_makes_calls_of_all_four_kinds(certificate: tuple[Path, Path
             assert await channel.unary_unary("/t/Unary")(b"x" * (4 * MIB)) == b"x" * (4 * MIB)
             assert [m async for m in channel.unary_stream("/t/Stream")(b"one")] == [b"one"]
             assert [m async for m in channel.stream_stream("/t/Both")(requests())] == expected
-            answers = await asyncio.gather(
+            responses = await asyncio.gather(
                 *(channel.unary_unary("/t/U")(b"%d" % i) for i in range(500))
             )
-            assert answers == [b"%d" % i for i in range(500)]
+            assert responses == [b"%d" % i for i in range(500)]
 
     run(scenario)
 
 
 def test_grpc_client_sees_status_text_and_trailers(certificate: tuple[Path, Path]) -> None:
-    def answer(call: Call) -> None:
+    def respond(call: Call) -> None:
         call.finish(5, "100 % fehlt: ä", [(b"x-more", b"yes")])
 
     async def scenario() -> None:
         async with (
-            node(tls_context(*certificate), on_call=answer) as n,
+            node(tls_context(*certificate), on_call=respond) as n,
             await dial(n, certificate) as channel,
         ):
             with pytest.raises(grpc.aio.AioRpcError) as caught:
@@ -154,8 +154,8 @@ def test_cancelled_grpc_calls_leak_nothing(certificate: tuple[Path, Path]) -> No
             for call in calls:
                 call.send_message(b"y")
                 call.finish()
-            answers = await asyncio.gather(*waiting, return_exceptions=True)
-            assert answers[25:] == [b"y"] * 25
+            responses = await asyncio.gather(*waiting, return_exceptions=True)
+            assert responses[25:] == [b"y"] * 25
 
     run(scenario)
 
@@ -213,7 +213,7 @@ def test_compressed_http1_body_is_not_decompressed() -> None:
 def test_first_bytes_may_arrive_one_by_one() -> None:
     async def scenario() -> None:
         async with node() as n:
-            for hello, answer in (
+            for hello, response in (
                 (preface + settings, b"\0\0"),
                 (b"PROPFIND / HTTP/1.1\r\nhost: x\r\n\r\n", b"HTTP/1.1 200 OK"),
                 (b"POST / HTTP/1.1\r\nhost: x\r\n\r\n", b"HTTP/1.1 200 OK"),
@@ -223,7 +223,7 @@ def test_first_bytes_may_arrive_one_by_one() -> None:
                     writer.write(bytes([byte]))
                     await writer.drain()
                     await asyncio.sleep(0)
-                assert (await reader.readexactly(len(answer))) == answer
+                assert (await reader.readexactly(len(response))) == response
                 writer.close()
 
     run(scenario)
@@ -306,7 +306,7 @@ def test_without_alpn_protocol_is_detected_from_first_bytes(certificate: tuple[P
     async def scenario() -> None:
         client = ssl.create_default_context(cafile=str(certificate[0]))
         async with node(tls_context(*certificate)) as n:
-            for hello, answer in (
+            for hello, response in (
                 (preface + settings, b"\0\0"),
                 (b"GET / HTTP/1.1\r\nhost: x\r\n\r\n", b"HTTP/1.1 200 OK"),
             ):
@@ -314,14 +314,14 @@ def test_without_alpn_protocol_is_detected_from_first_bytes(certificate: tuple[P
                     "127.0.0.1", n.port, ssl=client, server_hostname="localhost"
                 )
                 writer.write(hello)
-                assert (await reader.readexactly(len(answer))) == answer
+                assert (await reader.readexactly(len(response))) == response
                 writer.close()
 
     run(scenario)
 
 
 @pytest.mark.parametrize(
-    ("hello", "answer"),
+    ("hello", "response"),
     [
         (b"INVALID CONNECTION PREFACE\r\n\r\n", b""),
         (b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n", b"HTTP/1.1 400 Bad Request\r\n"),
@@ -329,7 +329,7 @@ def test_without_alpn_protocol_is_detected_from_first_bytes(certificate: tuple[P
         (b"x" * 9000, b"HTTP/1.1 400 Bad Request\r\n"),
     ],
 )
-def test_unknown_protocol_gets_no_response(hello: bytes, answer: bytes) -> None:
+def test_unknown_protocol_gets_no_response(hello: bytes, response: bytes) -> None:
     async def scenario() -> None:
         async with node() as n:
             for cut in (0, 1, 7, 20):
@@ -337,7 +337,7 @@ def test_unknown_protocol_gets_no_response(hello: bytes, answer: bytes) -> None:
                 writer.write(hello[:cut])
                 await asyncio.sleep(0.01)
                 writer.write(hello[cut:])
-                assert (await reader.readline()) == answer
+                assert (await reader.readline()) == response
                 writer.close()
 
     run(scenario)

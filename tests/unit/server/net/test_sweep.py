@@ -42,7 +42,7 @@ class Client:
         self._flush()
         return stream
 
-    async def answer(self, message: bytes) -> bytes:
+    async def response_to(self, message: bytes) -> bytes:
         stream = self.send(b"\0" + len(message).to_bytes(4, "big") + message, end=True)
         events: list[ngh2.Event] = []
 
@@ -92,7 +92,7 @@ def test_timer_runs_only_while_calls_are_unfinished() -> None:
             client._flush()
             await wait_until_async(lambda: n.listener.stream_count == 0)
             await wait_until_async(lambda: not sweeper.is_scheduled)
-            assert await client.answer(b"again") == b"again"
+            assert await client.response_to(b"again") == b"again"
             client.send(b"\0\0\0\0\x05", end=False)
             await wait_until_async(lambda: n.listener.stream_count == 1)
             client.close()
@@ -126,7 +126,7 @@ def test_connections_with_most_memory_are_closed_first(
                 holders.append(holder)
                 for _ in range(10):
                     holder.send(message, end=False)
-                assert await honest.answer(b"hello") == b"hello"
+                assert await honest.response_to(b"hello") == b"hello"
                 await asyncio.sleep(0)
             await wait_until_async(lambda: any(holder.over.done() for holder in holders))
             state = memory_state()
@@ -137,7 +137,7 @@ def test_connections_with_most_memory_are_closed_first(
                 holder.goaways() in ([ngh2.ErrorCode.ENHANCE_YOUR_CALM], []) for holder in ended
             )
             assert any(holder.goaways() for holder in ended)
-            assert await honest.answer(b"still here") == b"still here"
+            assert await honest.response_to(b"still here") == b"still here"
             for client in (honest, *holders):
                 client.close()
         await wait_until_async(lambda: memory_state()["received"] == before["received"])

@@ -35,9 +35,9 @@ def test_plain_http_on_tls_port_gets_hint_to_use_https(
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             own_port = writer.get_extra_info("sockname")[1]
             writer.write(request_bytes)
-            answer = await reader.read()
-            assert answer.startswith(b"HTTP/1.1 400 Bad Request\r\n")
-            assert answer.endswith(
+            response = await reader.read()
+            assert response.startswith(b"HTTP/1.1 400 Bad Request\r\n")
+            assert response.endswith(
                 b"This port serves HTTPS: the address must begin with https://\n"
             )
             writer.close()

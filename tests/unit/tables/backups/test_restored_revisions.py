@@ -59,14 +59,14 @@ def test_each_restore_continues_above_all_earlier_clusters(
                 if target == "deleted":
                     await engine.tables.delete(TABLE)
                 await asyncio.sleep(1)
-                answer = await restore(engine, RestoreInfo(table=TABLE), messages(chunks), "")
+                response = await restore(engine, RestoreInfo(table=TABLE), messages(chunks), "")
                 pairs = content_of(engine).pairs
                 assert len(pairs) == 2
                 for pair in pairs:
-                    assert last < pair.create_revision <= pair.mod_revision <= answer.index
+                    assert last < pair.create_revision <= pair.mod_revision <= response.index
                 assert await token(engine, b"not in the backup") > last
                 last = max([await token(engine) for _ in range(20)])
-                assert answer.index + 20 == last < (10**14 if begin < 10**14 else 2**53)
+                assert response.index + 20 == last < (10**14 if begin < 10**14 else 2**53)
 
     virtual_time.run(run())
 
@@ -121,11 +121,11 @@ def test_resumed_restore_keeps_floor_from_start_of_backup(tmp_path: Path, begin:
         async with engine_in(tmp_path / "new") as engine:
             asked = RestoreInfo(table=TABLE, id=info.id, asks=True)
             info.position = (await restore(engine, asked, messages([]), "")).position
-            answer = await restore(engine, info, messages([]), "")
-            assert (answer.key_count, answer.index) == (1, revision_of(engine))
+            response = await restore(engine, info, messages([]), "")
+            assert (response.key_count, response.index) == (1, revision_of(engine))
             assert await token(engine) > max(begin, REVISION_BLOCK)
             assert await token(engine, b"not in the backup") > max(begin, REVISION_BLOCK)
-            assert (answer.index < 10**14) == (begin < 10**14)
+            assert (response.index < 10**14) == (begin < 10**14)
 
     virtual_time.run(run())
 

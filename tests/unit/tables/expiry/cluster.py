@@ -335,7 +335,7 @@ class Group:
         self.stored[node.id] = len(self.log)
         for request in [one for one in self._requests if self._random.random() < 0.3]:
             self._requests.remove(request)
-            self._answer(request, Unavailable("overwritten by another leader's entry"))
+            self._respond(request, Unavailable("overwritten by another leader's entry"))
 
     def hand_over(self) -> None:
         """Transfer leadership to another node, if one is available."""
@@ -359,10 +359,10 @@ class Group:
             if is_there and (node not in followers or self.known[node.id] != self.leader):
                 self._requests.append(request)
             elif request.command is not None and (is_there or self._random.random() < 0.5):
-                self._answer(request, self._commit(request.command, followers))
+                self._respond(request, self._commit(request.command, followers))
             elif is_there:
                 self.stored[node.id] = len(self.log)
-                self._answer(request, 0)
+                self._respond(request, 0)
 
     def _commit(self, command: Command, followers: list[Node]) -> int:
         self.log.append(command)
@@ -375,6 +375,6 @@ class Group:
                 self._simulation.expired(key, before[key])
         return number
 
-    def _answer(self, request: Request, result: int | Exception) -> None:
+    def _respond(self, request: Request, result: int | Exception) -> None:
         if request.node.life == request.life:
             request.node.after(self._random.randint(0, 5), lambda: request.done(result))

@@ -27,13 +27,13 @@ def client_of(nodes: list[Daemon], timeout_s: float = 2) -> Client:
 @contextmanager
 def renewed(nodes: list[Daemon], key: str) -> Iterator[None]:
     """Renew a key continuously, and check that no renewal finds it expired."""
-    is_over, answers = threading.Event(), list[bool]()
+    is_over, responses = threading.Event(), list[bool]()
 
     def renew() -> None:
         with client_of(nodes) as client:
             while not is_over.wait(TTL_S / 12):
                 try:
-                    answers.append(client.table("table").touch(key, TTL_S))
+                    responses.append(client.table("table").touch(key, TTL_S))
                 except RegattaError as error:
                     print(f"a renewal failed: {error}")
 
@@ -44,8 +44,10 @@ def renewed(nodes: list[Daemon], key: str) -> Iterator[None]:
     finally:
         is_over.set()
         owner.join()
-    assert len(answers) > 10
-    assert all(answers), f"the key was gone after {answers.index(False)} of {len(answers)} renewals"
+    assert len(responses) > 10
+    assert all(responses), (
+        f"the key was gone after {responses.index(False)} of {len(responses)} renewals"
+    )
 
 
 def stand_still(nodes: list[Daemon], seconds: float) -> None:

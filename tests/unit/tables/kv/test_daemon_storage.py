@@ -105,8 +105,8 @@ def test_failed_sync_stops_daemon(daemon: Daemon) -> None:
     daemon.start()
     with daemon.channel() as channel:
         for key in [b"key", *written]:
-            answer = KV(channel).range(RangeRequest(table=b"table", key=key), timeout=TIMEOUT_S)
-            assert answer.kvs[0].value == b"value"
+            response = KV(channel).range(RangeRequest(table=b"table", key=key), timeout=TIMEOUT_S)
+            assert response.kvs[0].value == b"value"
         if is_refused:
             request = RangeRequest(table=b"table", key=b"%d" % len(written))
             assert not KV(channel).range(request, timeout=TIMEOUT_S).kvs

@@ -32,9 +32,9 @@ def test_large_range_is_deleted_in_steps(tmp_path: Path) -> None:
             kv = KV(engine)
             await write(engine, *[put(b"%02d" % number) for number in range(PAIRS)])
             (before,) = await write(engine, put(b"last"))
-            answer = await delete(kv, key=b"\0", range_end=b"last", count=True)
-            assert answer.deleted == PAIRS
-            assert answer.header.revision == before + PAIRS // STEP + 1
+            response = await delete(kv, key=b"\0", range_end=b"last", count=True)
+            assert response.deleted == PAIRS
+            assert response.header.revision == before + PAIRS // STEP + 1
             with engine.snapshot() as snapshot:
                 found = snapshot.find(TABLE)
                 assert found is not None
@@ -42,9 +42,9 @@ def test_large_range_is_deleted_in_steps(tmp_path: Path) -> None:
             assert (await delete(kv, key=b"\0", range_end=b"last", count=True)).deleted == 0
             # Exactly one step's worth of keys; `deleted` is 0 unless count is set.
             await write(engine, *[put(b"%02d" % number) for number in range(STEP)])
-            answer = await delete(kv, key=b"\0", range_end=b"last")
-            assert answer.deleted == 0
-            assert answer.header.revision == before + PAIRS // STEP + 1 + 1 + STEP + 1
+            response = await delete(kv, key=b"\0", range_end=b"last")
+            assert response.deleted == 0
+            assert response.header.revision == before + PAIRS // STEP + 1 + 1 + STEP + 1
 
     asyncio.run(run())
 
@@ -56,8 +56,8 @@ def test_prev_kv_is_limited_to_one_step(tmp_path: Path) -> None:
             await write(engine, *[put(b"%02d" % number) for number in range(STEP + 1)])
             with pytest.raises(ResourceExhausted, match="nothing was changed"):
                 await delete(kv, key=b"\0", range_end=b"\0", prev_kv=True)
-            answer = await delete(kv, key=b"\0", range_end=b"%02d" % STEP, prev_kv=True)
-            assert len(answer.prev_kvs) == answer.deleted == STEP
+            response = await delete(kv, key=b"\0", range_end=b"%02d" % STEP, prev_kv=True)
+            assert len(response.prev_kvs) == response.deleted == STEP
 
     asyncio.run(run())
 
@@ -66,9 +66,9 @@ def test_deleting_whole_table_takes_one_step(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, *[put(b"%02d" % number) for number in range(PAIRS)])
-            answer = await delete(KV(engine), key=b"\0", range_end=b"\0", count=True)
-            assert answer.deleted == PAIRS
+            response = await delete(KV(engine), key=b"\0", range_end=b"\0", count=True)
+            assert response.deleted == PAIRS
             (revision,) = await write(engine, put(b"next"))
-            assert revision == answer.header.revision + 1
+            assert revision == response.header.revision + 1
 
     asyncio.run(run())

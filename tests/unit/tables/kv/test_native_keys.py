@@ -26,7 +26,7 @@ def native(handler: ReadHandler, *requests: TxnRequest) -> list[bytes | None]:
         for request in requests:
             made.send(frame(request.SerializeToString()), request_headers(TXN.encode()))
         made.exchange()
-        return [next(iter(answer.messages), None) for answer in made.answers.values()]
+        return [next(iter(response.messages), None) for response in made.responses.values()]
 
 
 def reads(table: bytes, *ranges: dict, **more: object) -> TxnRequest:
@@ -87,10 +87,10 @@ def test_possibly_lagging_node_serves_only_serializable_reads(node: Node) -> Non
     asked = [reads(table, *[{"key": b"a"}] * count, serializable=True) for count in (2, 3)]
     asked.append(reads(table, {"key": b"a"}))
 
-    def answered() -> list[bool]:
+    def responded() -> list[bool]:
         handler = ReadHandler(BatchReader(node.engine.data), 1, leaders, txn_keys_max=2)
         return [bool(one) for one in native(handler, *asked)]
 
-    assert answered() == [True, False, False]
+    assert responded() == [True, False, False]
     leaders.bound_age(5.0)
-    assert answered() == [False, False, False]
+    assert responded() == [False, False, False]

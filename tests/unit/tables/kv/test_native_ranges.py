@@ -7,7 +7,7 @@ from regatta.base import limits
 from regatta.base.errors import Code, RegattaError
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
-from testing.h2peer import Answer, frame, peer, request_headers
+from testing.h2peer import Response, frame, peer, request_headers
 from testing.selection import examples
 from tests.unit.cluster.replica import nodes
 from tests.unit.tables.kv import native_node
@@ -18,11 +18,11 @@ ITERATE = "/regatta.v1.KV/IterateRange"
 EVERYTHING = {"key": b"\0", "range_end": b"\0"}
 
 
-def native(node: Node, path: str, request: RangeRequest) -> Answer | None:
+def native(node: Node, path: str, request: RangeRequest) -> Response | None:
     """Return the native response, or None if the request fell back to the router."""
     made = node.ask((path, request))
-    (answer,) = made.answers.values()
-    return None if made.calls else answer
+    (response,) = made.responses.values()
+    return None if made.calls else response
 
 
 revisions = st.sampled_from([0, 0, 0, 2, 3, 4, 2**62, -1])
@@ -51,32 +51,32 @@ def test_native_responses_match_python_handlers(
         request.table = name
     calls = [(path, request) for request in asked for path in (RANGE, ITERATE)]
     made = node.ask(*calls)
-    for (path, request), answer in zip(calls, made.answers.values(), strict=True):
+    for (path, request), response in zip(calls, made.responses.values(), strict=True):
         declined = (path, request.SerializeToString()) in node.declined
         expected = node.handled_or_error(path, request)
         if isinstance(expected, RegattaError):
             # NOT_FOUND is the only native error, and it must not replace another error.
             assert declined or expected.code is Code.NOT_FOUND
-            assert declined or (answer.status, answer.message) == (
+            assert declined or (response.status, response.message) == (
                 Code.NOT_FOUND,
                 str(expected).encode(),
             )
             continue
         assert not declined
-        assert answer.status == 0
-        assert answer.messages == expected
+        assert response.status == 0
+        assert response.messages == expected
 
 
 @settings(max_examples=examples(20))
 @given(requests)
 def test_invalid_requests_fall_back_to_router(node: Node, request: RangeRequest) -> None:
     request.table = b"missing"
-    answer = native(node, RANGE, request)
+    response = native(node, RANGE, request)
     error = node.handled_or_error(RANGE, request)
     assert isinstance(error, RegattaError)
     assert error.code in (Code.NOT_FOUND, Code.INVALID_ARGUMENT)
     too_long = max(len(request.key), len(request.range_end)) > limits.key_bytes_max
-    assert (answer is None) == (error.code is Code.INVALID_ARGUMENT or too_long)
+    assert (response is None) == (error.code is Code.INVALID_ARGUMENT or too_long)
 
 
 def numbered(count: int, value: bytes = b"value") -> dict[bytes, bytes]:
@@ -99,20 +99,20 @@ def test_range_of_one_slice_plus_one_key_is_native(
     node: Node, thousand: bytes, many: bytes, path: str, options: dict[str, bool]
 ) -> None:
     everything = RangeRequest(table=thousand, **EVERYTHING, **options)
-    answer = native(node, path, everything)
-    assert answer is not None
-    assert answer.messages == node.handled(path, everything)
+    response = native(node, path, everything)
+    assert response is not None
+    assert response.messages == node.handled(path, everything)
     everything.table = many
-    answer = native(node, path, everything)
+    response = native(node, path, everything)
     expected = RangeResponse.FromString(node.handled(path, everything)[0])
     assert expected.count == limits.slice_pairs_max + 1
     # One extra key is read, so that `more` can be set when the limit is reached.
-    assert answer is not None
+    assert response is not None
     everything.limit = limits.slice_pairs_max
-    answer = native(node, path, everything)
-    assert answer is not None
-    assert RangeResponse.FromString(answer.messages[0]).more == (path == RANGE)
-    assert answer.messages == node.handled(path, everything)
+    response = native(node, path, everything)
+    assert response is not None
+    assert RangeResponse.FromString(response.messages[0]).more == (path == RANGE)
+    assert response.messages == node.handled(path, everything)
 
 
 def test_filtered_keys_count_towards_budget(node: Node) -> None:
@@ -129,10 +129,10 @@ def test_range_over_byte_limit_falls_back_to_router(node: Node, options: dict[st
     for pairs, is_native in ((3, True), (5, False)):
         name = node.fill(numbered(pairs, bytes(size)))
         request = RangeRequest(table=name, **EVERYTHING, **options)
-        answer = native(node, RANGE, request)
-        assert (answer is not None) == is_native
-        if answer is not None:
-            assert answer.messages == node.handled(RANGE, request)
+        response = native(node, RANGE, request)
+        assert (response is not None) == is_native
+        if response is not None:
+            assert response.messages == node.handled(RANGE, request)
         # Counting reads no values.
         request = RangeRequest(table=name, **EVERYTHING, count_only=True)
         assert native(node, RANGE, request) is not None
@@ -157,14 +157,14 @@ def test_byte_budget_limits_ranges_but_not_single_keys(node: Node) -> None:
     fitting = limits.native_batch_bytes_max // (3 * (size + 20))
     made = node.ask(*[request] * (fitting + 5), single, single)
     assert 4 <= len(made.calls) <= 5
-    assert [answer.status for answer in list(made.answers.values())[-2:]] == [0, 0]
+    assert [response.status for response in list(made.responses.values())[-2:]] == [0, 0]
 
 
 def test_byte_budget_counts_returned_keys(node: Node) -> None:
     pairs = {b"%01024d" % number: b"" for number in range(100)}
     request = (RANGE, RangeRequest(table=node.fill(pairs), **EVERYTHING, keys_only=True))
     made = node.ask(*[request] * 40)
-    put_out = sum(len(answer.body) for answer in made.answers.values())
+    put_out = sum(len(response.body) for response in made.responses.values())
     assert limits.native_batch_bytes_max * 0.9 < put_out < limits.native_batch_bytes_max * 1.1
 
 
@@ -174,8 +174,8 @@ def test_cursor_is_reusable_across_snapshots(node: Node) -> None:
     request = RangeRequest(table=name, **EVERYTHING)
     for number in range(50):
         made = node.ask(*[(RANGE, request)] * 3)
-        for answer in made.answers.values():
-            kvs = RangeResponse.FromString(answer.messages[0]).kvs
+        for response in made.responses.values():
+            kvs = RangeResponse.FromString(response.messages[0]).kvs
             assert len(kvs) == 2 + number
         node.runner.run(nodes.write(node.engine, nodes.put(b"k%03d" % number), table=name))
 
@@ -191,8 +191,8 @@ def test_batch_may_exceed_number_of_interleaved_lookups(node: Node) -> None:
             made.send(body, request_headers(RANGE.encode()))
         made.session.receive(made.client.data_to_send())
         made.exchange()
-    for key, answer in zip(asked, made.answers.values(), strict=True):
-        [message] = answer.messages
+    for key, response in zip(asked, made.responses.values(), strict=True):
+        [message] = response.messages
         expected = [pairs[key]] if key in pairs else [b"v" * 10_000] if key == b"large" else []
         assert [pair.value for pair in RangeResponse.FromString(message).kvs] == expected
 

@@ -115,12 +115,12 @@ def test_request_is_decoded_as_protobuf_decodes_it(
         assert not served(request) or more
         return
     assert served(request)
-    (answer,) = made.answers.values()
+    (response,) = made.responses.values()
     if request.table != b"table":
-        assert (answer.status, answer.message) == (Code.NOT_FOUND, b"table not found")
+        assert (response.status, response.message) == (Code.NOT_FOUND, b"table not found")
         return
-    assert answer.status == 0
-    check_answer(request, RangeResponse.FromString(answer.messages[0]))
+    assert response.status == 0
+    check_response(request, RangeResponse.FromString(response.messages[0]))
 
 
 def selected(request: RangeRequest) -> list[bytes]:
@@ -137,7 +137,7 @@ def selected(request: RangeRequest) -> list[bytes]:
     ]
 
 
-def check_answer(request: RangeRequest, response: RangeResponse) -> None:
+def check_response(request: RangeRequest, response: RangeResponse) -> None:
     header = response.header
     assert (header.shard_id, header.replica_id) == (GROUP, 7)
     assert (header.raft_term, header.raft_leader_id) == (3, 8)
@@ -153,8 +153,8 @@ def check_answer(request: RangeRequest, response: RangeResponse) -> None:
 
 def test_empty_range_end_does_not_hide_other_fields(applier: Applier) -> None:
     message = RangeRequest(table=b"table", key=b"a").SerializeToString()
-    (answer,) = ask(applier, message + b"\x40\x05\x1a\x00").answers.values()
-    assert not RangeResponse.FromString(answer.messages[0]).kvs
+    (response,) = ask(applier, message + b"\x40\x05\x1a\x00").responses.values()
+    assert not RangeResponse.FromString(response.messages[0]).kvs
     assert ask(applier, message + b"\x20" + b"\xff" * 9 + b"\x01\x1a\x00").calls
 
 
@@ -164,8 +164,8 @@ def test_header_has_current_term_and_leader(applier: Applier) -> None:
     with peer(ReadHandler(BatchReader(applier.machine.environment), 7, leaders)) as made:
         for term, leader in ((0, 0), (2, 7), (2**40, 2**60)):
             leaders.set(GROUP, term, leader)
-            answer = made.ask(frame(message), request_headers(PATH))
-            header = RangeResponse.FromString(answer.messages[0]).header
+            response = made.ask(frame(message), request_headers(PATH))
+            header = RangeResponse.FromString(response.messages[0]).header
             assert (header.raft_term, header.raft_leader_id) == (term, leader)
 
 
@@ -176,8 +176,8 @@ def test_each_batch_sees_latest_writes(tmp_path: Path) -> None:
         with peer(ReadHandler(BatchReader(machine.environment), 1, Leaders())) as made:
             for i in range(20):
                 applier.apply(put(b"key", b"%d" % i))
-                answer = made.ask(frame(request), request_headers(PATH))
-                assert RangeResponse.FromString(answer.messages[0]).kvs[0].value == b"%d" % i
+                response = made.ask(frame(request), request_headers(PATH))
+                assert RangeResponse.FromString(response.messages[0]).kvs[0].value == b"%d" % i
 
 
 def test_linearizable_read_falls_back_if_there_are_other_voters(

@@ -372,8 +372,8 @@ def test_long_and_failed_read_transactions_release_snapshots(tmp_path: Path) -> 
             )
             kv, context = KV(engine), Context([], "", None)
             request = TxnRequest(table=b"table", success=[count]).SerializeToString()
-            answer = TxnResponse.FromString(await kv.txn(TxnBytes(request), context))
-            assert answer.responses[0].response_range.count == PAIR_COUNT
+            response = TxnResponse.FromString(await kv.txn(TxnBytes(request), context))
+            assert response.responses[0].response_range.count == PAIR_COUNT
             with pytest.raises(NotFound):
                 await kv.txn(TxnBytes(TxnRequest(table=b"none").SerializeToString()), context)
             assert engine.snapshots.figures.open_count == 0

@@ -19,7 +19,7 @@ from regatta.storage._load_queue import COUNT_NUMBERS, LoadQueue, PageWaiter
 from regatta.storage.page_loader import DiskWaits
 from regatta.tables.kv._read import ReadHandler
 from testing import virtual_time
-from testing.h2peer import Answer, Peer, frame, request_headers
+from testing.h2peer import Peer, Response, frame, request_headers
 from testing.page_cache import simulated_misses
 from tests.unit.base.http2.steps import Steps
 from tests.unit.storage.storage import GROUP, Applier, put, running
@@ -90,24 +90,24 @@ class Node(ExitStack):
                 one.exchange()
 
 
-def send(peer: Peer, method: str, request: object, *headers: tuple[bytes, bytes]) -> Answer:
+def send(peer: Peer, method: str, request: object, *headers: tuple[bytes, bytes]) -> Response:
     path = b"/regatta.v1.KV/" + method.encode()
-    return peer.answers[
+    return peer.responses[
         peer.send(frame(request.SerializeToString()), request_headers(path, *headers))
     ]
 
 
-def ask(peer: Peer, method: str, request: object, *headers: tuple[bytes, bytes]) -> Answer:
-    answer = send(peer, method, request, *headers)
+def ask(peer: Peer, method: str, request: object, *headers: tuple[bytes, bytes]) -> Response:
+    response = send(peer, method, request, *headers)
     peer.exchange()
-    return answer
+    return response
 
 
-def set_aside(peer: Peer, *headers: tuple[bytes, bytes], request: object = ONE_KEY) -> Answer:
+def set_aside(peer: Peer, *headers: tuple[bytes, bytes], request: object = ONE_KEY) -> Response:
     with simulated_misses(1):
-        answer = ask(peer, "Range", request, *headers)
-    assert (answer.closed, peer.calls) == (False, [])
-    return answer
+        response = ask(peer, "Range", request, *headers)
+    assert (response.closed, peer.calls) == (False, [])
+    return response
 
 
 @pytest.fixture(scope="module")
@@ -132,12 +132,12 @@ def test_response_equals_that_of_cached_data(node: Node, name: str, share: float
     expected = ask(peer, *READS[name])
     assert expected.status == Code.OK
     with simulated_misses(share):
-        answers = []
+        responses = []
         while node.loader.counts[0] < 3:
-            answers.append(ask(peer, *READS[name]))
+            responses.append(ask(peer, *READS[name]))
             node.load_all()
-    closed = [answer for answer in answers if answer.closed]
-    assert len(closed) + len(peer.calls) == len(answers)
+    closed = [response for response in responses if response.closed]
+    assert len(closed) + len(peer.calls) == len(responses)
     assert all((one.status, one.body) == (Code.OK, expected.body) for one in closed)
 
 
@@ -146,10 +146,10 @@ def test_read_waits_once_for_its_pages(node: Node, name: str) -> None:
     peer = node.connect()
     expected = ask(peer, *READS[name])
     with simulated_misses(1):
-        answer = ask(peer, *READS[name])
-    assert not answer.closed
+        response = ask(peer, *READS[name])
+    assert not response.closed
     node.load_all()
-    assert (answer.status, answer.body) == (Code.OK, expected.body)
+    assert (response.status, response.body) == (Code.OK, expected.body)
     assert DiskWaits(*node.loader.counts).read_count == 1
 
 
@@ -164,29 +164,29 @@ def test_waiting_read_has_no_snapshot_and_sees_later_writes(node: Node) -> None:
     environment, peer = node.applier.machine.environment, node.connect()
     gc.collect()  # the handlers of other tests
     reader_count = environment.state().reader_count
-    answer = set_aside(peer, request=RangeRequest(table=b"table", key=b"later"))
+    response = set_aside(peer, request=RangeRequest(table=b"table", key=b"later"))
     assert environment.state().reader_count == reader_count
     node.applier.apply(put(b"later", b"written meanwhile"))
     node.load_all()
-    assert RangeResponse.FromString(answer.messages[0]).kvs[0].value == b"written meanwhile"
+    assert RangeResponse.FromString(response.messages[0]).kvs[0].value == b"written meanwhile"
 
 
 @pytest.mark.usefixtures("frozen_time")
 @pytest.mark.parametrize(("header", "timeout_s"), [(b"2S", 2), (b"", limits.read_timeout_s)])
 def test_deadline_covers_all_waits(node: Node, header: bytes, timeout_s: float) -> None:
     peer = node.connect()
-    answer = set_aside(peer, *[(b"grpc-timeout", header)] * bool(header))
+    response = set_aside(peer, *[(b"grpc-timeout", header)] * bool(header))
     virtual_time.advance(timeout_s - 0.1)
     with simulated_misses(1):
         node.loader.step()
         node.loader.expire_due()
         peer.exchange()
-    assert not answer.closed
+    assert not response.closed
     virtual_time.advance(0.2)
     node.loader.expire_due()
     peer.exchange()
-    assert answer.status == Code.DEADLINE_EXCEEDED
-    assert b"not in memory" in answer.message
+    assert response.status == Code.DEADLINE_EXCEEDED
+    assert b"not in memory" in response.message
     assert DiskWaits(*node.loader.counts) == (1, pytest.approx((timeout_s + 0.1) * 1e9, abs=1e4))
 
 
@@ -195,7 +195,7 @@ def test_cancelled_reads_do_not_affect_others(node: Node) -> None:
     set_aside(closing)
     cancelled, kept = set_aside(resetting), set_aside(resetting)
     closing.session.close()
-    resetting.client.reset_stream(min(resetting.answers), ngh2.ErrorCode.CANCEL)
+    resetting.client.reset_stream(min(resetting.responses), ngh2.ErrorCode.CANCEL)
     resetting.exchange()
     while node.loader.step():
         resetting.exchange()
@@ -234,15 +234,15 @@ def test_connections_take_turns_at_the_disk(node: Node) -> None:
         node.loader.step()
     greedy.exchange(), modest.exchange()
     assert one.status == Code.OK
-    assert 0 < sum(answer.closed for answer in many) < 200
+    assert 0 < sum(response.closed for response in many) < 200
 
 
 def test_closing_the_loader_resumes_the_reads(node: Node) -> None:
     peer = node.connect()
-    answer = set_aside(peer)
+    response = set_aside(peer)
     node.loader.close()
     peer.exchange()
-    assert answer.status == Code.OK
+    assert response.status == Code.OK
 
 
 LINEARIZABLE = RangeRequest(table=b"table", key=b"large", linearizable=True)
@@ -250,30 +250,30 @@ LINEARIZABLE = RangeRequest(table=b"table", key=b"large", linearizable=True)
 
 def test_confirmation_outlasts_a_wait_for_the_disk(node: Node) -> None:
     peer = node.connect()
-    answer = ask(peer, "Range", LINEARIZABLE)
+    response = ask(peer, "Range", LINEARIZABLE)
     with simulated_misses(1):
         node.unconfirmed.pop().begin()
         peer.exchange()
-    assert not answer.closed
+    assert not response.closed
     node.load_all()
-    assert (answer.status, node.unconfirmed) == (Code.OK, [])
+    assert (response.status, node.unconfirmed) == (Code.OK, [])
     assert DiskWaits(*node.loader.counts).read_count == 1
 
 
 @pytest.mark.parametrize("share", [0, 1])
 def test_confirmed_reads_stay_within_the_output_limit(node: Node, share: float) -> None:
     peer, counts = node.connect(), node.handler.calls["/regatta.v1.KV/Range"]
-    answers = [ask(peer, "Range", LINEARIZABLE) for _ in range(200)]
+    responses = [ask(peer, "Range", LINEARIZABLE) for _ in range(200)]
     with simulated_misses(share):
         for read in node.unconfirmed:
             read.begin()
         peer.client.receive_data(peer.session.output(1 << 10))
     while node.loader.step():
         peer.client.receive_data(peer.session.output(1 << 10))
-    assert 0 < sum(counts.handled) < len(answers) / 4
+    assert 0 < sum(counts.handled) < len(responses) / 4
     peer.exchange()
     node.load_all()
-    assert {answer.status for answer in answers} == {Code.OK}
+    assert {response.status for response in responses} == {Code.OK}
 
 
 class Router:
@@ -305,4 +305,4 @@ def test_short_read_passes_the_long_reads_of_another_connection(node: Node) -> N
             greedy.client.receive_data(output)
         assert sum(counts.handled) == expected + 1
     greedy.exchange()
-    assert {answer.status for answer in many} == {Code.OK}
+    assert {response.status for response in many} == {Code.OK}

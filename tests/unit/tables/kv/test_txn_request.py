@@ -68,7 +68,7 @@ def test_maximum_operations_are_accepted_and_more_are_rejected() -> None:
     request = TxnBytes(body)
     request.check()
     assert len(request.command(0)) > len(body)
-    assert request.answer_bytes_max == 0
+    assert request.response_bytes_max == 0
     with pytest.raises(InvalidArgument):
         TxnBytes(too_many_operations())
 

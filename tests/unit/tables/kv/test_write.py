@@ -30,7 +30,7 @@ from regatta.tables.engine import Engine, Replica
 from regatta.tables.kv._txn_request import TxnBytes
 from regatta.tables.kv.table_limit import TableLimit
 from testing import virtual_time
-from testing.h2peer import Answer, Peer, frame, peer, request_headers
+from testing.h2peer import Peer, Response, frame, peer, request_headers
 from testing.selection import examples
 from testing.waiting import wait_until_async
 from tests.fuzz.writes import is_for_the_router
@@ -43,9 +43,9 @@ TXN = "/regatta.v1.KV/Txn"
 NATIVE, HANDLED, READ_ONLY = b"native", b"handled", b"topic"
 
 Request = PutRequest | DeleteRangeRequest | TxnRequest
-Response = PutResponse | DeleteRangeResponse | TxnResponse
+WriteResponse = PutResponse | DeleteRangeResponse | TxnResponse
 PATHS: dict[type[Request], str] = {PutRequest: PUT, DeleteRangeRequest: DELETE, TxnRequest: TXN}
-RESPONSES: dict[type[Request], type[Response]] = {
+RESPONSES: dict[type[Request], type[WriteResponse]] = {
     PutRequest: PutResponse,
     DeleteRangeRequest: DeleteRangeResponse,
     TxnRequest: TxnResponse,
@@ -68,11 +68,11 @@ class Node:
     def group(self, name: bytes = NATIVE) -> Replica:
         return self.engine.tables.intact[name]
 
-    def send(self, made: Peer, request: Request, *headers: tuple[bytes, bytes]) -> Answer:
+    def send(self, made: Peer, request: Request, *headers: tuple[bytes, bytes]) -> Response:
         path = PATHS[type(request)].encode()
         made.send(frame(request.SerializeToString()), request_headers(path, *headers))
         made.exchange()
-        return made.answers[max(made.answers)]
+        return made.responses[max(made.responses)]
 
     def finish(self) -> None:
         """Run the loop until every write is applied."""
@@ -96,8 +96,8 @@ class Node:
         await asyncio.sleep(0)
         proposed = self.group(table).proposed
         command = proposed[-1].command if proposed else b""
-        answer = await task
-        return command, answer if isinstance(answer, bytes) else answer.SerializeToString()
+        response = await task
+        return command, response if isinstance(response, bytes) else response.SerializeToString()
 
     def calls(self, path: str) -> list[int]:
         return self.counts[path].handled
@@ -211,8 +211,8 @@ def like(command: bytes, native: bytes) -> bytes:
     return changed.SerializeToString()
 
 
-def with_shard(answer: bytes, shard: int, kind: type[Response]) -> bytes:
-    changed = kind.FromString(answer)
+def with_shard(response: bytes, shard: int, kind: type[WriteResponse]) -> bytes:
+    changed = kind.FromString(response)
     changed.header.shard_id = shard
     return changed.SerializeToString()
 
@@ -221,7 +221,7 @@ def with_shard(answer: bytes, shard: int, kind: type[Response]) -> bytes:
 @given(request=st.one_of(puts, puts, deletes, txns, txns))
 def test_commands_and_responses_match_python_handlers(node: Node, request: Request) -> None:
     with peer(node.handler) as made:
-        answer = node.send(made, request)
+        response = node.send(made, request)
         command = node.group().proposed[-1].command if node.group().proposed else b""
         node.finish()
         made.exchange()
@@ -241,12 +241,12 @@ def test_commands_and_responses_match_python_handlers(node: Node, request: Reque
         return
     kind = RESPONSES[type(request)]
     if not command:  # it only reads
-        assert answer.messages == [node.runner.run(node.handle(request, NATIVE))[1]]
+        assert response.messages == [node.runner.run(node.handle(request, NATIVE))[1]]
         assert not expected_command
         return
     assert command == like(expected_command, command)
-    assert answer.messages == [with_shard(expected, node.group().id, kind)]
-    assert answer.status == 0
+    assert response.messages == [with_shard(expected, node.group().id, kind)]
+    assert response.status == 0
     assert only_writes(request)
 
 
@@ -359,8 +359,8 @@ def test_native_writes_are_applied_in_order(node: Node) -> None:
         node.finish()
         made.exchange()
         revisions = [
-            PutResponse.FromString(answer.messages[0]).header.revision
-            for answer in (first, second, third)
+            PutResponse.FromString(response.messages[0]).header.revision
+            for response in (first, second, third)
         ]
         assert revisions == [revisions[0], revisions[0] + 1, revisions[0] + 2]
         assert made.output_asks == 1, "the three responses must be sent in one socket write"
@@ -404,15 +404,15 @@ def test_write_over_table_limit_is_rejected_natively(
     path = PATHS[type(request_)]
     before = node.calls(path)[Code.RESOURCE_EXHAUSTED]
     with peer(node.handler) as made:
-        answer = node.send(made, request_)
+        response = node.send(made, request_)
         assert len(made.calls) == is_router
         if not is_router:
-            assert answer.status == Code.RESOURCE_EXHAUSTED
-            assert b"--tables.max" in answer.message
-            answer = node.send(made, PutRequest(table=NATIVE, key=b"k"))
+            assert response.status == Code.RESOURCE_EXHAUSTED
+            assert b"--tables.max" in response.message
+            response = node.send(made, PutRequest(table=NATIVE, key=b"k"))
             node.finish()
             made.exchange()
-            assert answer.status == Code.OK
+            assert response.status == Code.OK
     after = node.calls(path)[Code.RESOURCE_EXHAUSTED]
     assert after == before + (not is_router)
 
@@ -421,9 +421,9 @@ def test_delete_does_not_create_table(node: Node) -> None:
     request = DeleteRangeRequest(table=b"a/b", key=b"k")
     before = node.calls(DELETE)[Code.NOT_FOUND]
     with peer(node.handler) as made:
-        answer = node.send(made, request)
+        response = node.send(made, request)
         assert not made.calls
-    assert (answer.status, answer.message) == (Code.NOT_FOUND, b"table not found")
+    assert (response.status, response.message) == (Code.NOT_FOUND, b"table not found")
     assert node.calls(DELETE)[Code.NOT_FOUND] == before + 1
 
 
@@ -449,11 +449,11 @@ def test_full_queue_rejects_write_immediately(node: Node) -> None:
     node.driver.backlog.bytes += limits.queue_bytes_max
     try:
         with peer(node.handler) as made:
-            answer = node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
+            response = node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
             assert not made.calls
     finally:
         node.driver.backlog.bytes -= limits.queue_bytes_max
-    assert (answer.status, answer.message) == (14, b"system is too busy try again later")
+    assert (response.status, response.message) == (14, b"system is too busy try again later")
     assert node.calls(PUT)[Code.UNAVAILABLE] == before + 1
     assert node.engine.status.pending == (0, 0)
 
@@ -538,7 +538,7 @@ def test_write_is_applied_after_client_disconnects(node: Node, way: str) -> None
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=NATIVE, key=way.encode(), value=b"v"))
         if way == "reset":
-            made.client.reset_stream(max(made.answers), 8)
+            made.client.reset_stream(max(made.responses), 8)
             made.exchange()
         else:
             made.session.close()
@@ -549,14 +549,14 @@ def test_write_is_applied_after_client_disconnects(node: Node, way: str) -> None
 
 def test_storage_failure_is_returned_to_client(node: Node) -> None:
     with peer(node.handler) as made:
-        answer = node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
+        response = node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
         node.group().proposed[-1].fail(Internal("disk gone: the write may still take effect"))
         made.exchange()
-        assert answer.status == Code.INTERNAL
-        assert answer.message == b"disk gone: the write may still take effect"
+        assert response.status == Code.INTERNAL
+        assert response.message == b"disk gone: the write may still take effect"
         node.finish()
         made.exchange()
-        assert not answer.messages
+        assert not response.messages
 
 
 def test_in_flight_writes_count_as_started(node: Node) -> None:

@@ -39,11 +39,11 @@ async def transfer(engine, replica, writer, index=0):
     """Store the chunks of the table, or with *index* of its staged table. Return the last one."""
     position = {"index": index, "for_staged_table": bool(index), "reads_staged_table": True}
     while True:
-        answer = chunk_of(engine, replica, **position)
-        code, _, progress = await writer.add(replica, answer.piece, is_staged=bool(index))
-        assert not code, (answer.problem, progress)
-        if answer.is_last:
-            return answer
+        response = chunk_of(engine, replica, **position)
+        code, _, progress = await writer.add(replica, response.piece, is_staged=bool(index))
+        assert not code, (response.problem, progress)
+        if response.is_last:
+            return response
         with engine.snapshot() as snapshot:
             position["incarnation"] = snapshot.find(TABLE, hidden=True).incarnation
         position["index"] = PROGRESS.unpack_from(progress)[0]
