@@ -39,8 +39,8 @@ def far_away(port: int, delay_s: float) -> Iterator[int]:
     """Yield the port of a proxy to *port* that delays each direction by *delay_s*."""
 
     async def pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while piece := await reader.read(1 << 20):
-            loop.call_later(delay_s, writer.write, piece)
+        while chunk := await reader.read(1 << 20):
+            loop.call_later(delay_s, writer.write, chunk)
 
     async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         responses, called = await asyncio.open_connection("127.0.0.1", port)

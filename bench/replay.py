@@ -119,15 +119,15 @@ def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], i
         (b"te", b"trailers"),
         *([(name, b"snappy") for name in CODING_HEADERS] if arguments.snappy else []),
     ]
-    pieces: list[bytes] = []
+    chunks: list[bytes] = []
     output_bytes = 0
 
     def exchange() -> int:
         nonlocal output_bytes
         responded = 0
-        while piece := client.data_to_send():  # repeat for the client's window updates
-            pieces.append(piece)
-            session.receive(piece)
+        while chunk := client.data_to_send():  # repeat for the client's window updates
+            chunks.append(chunk)
+            session.receive(chunk)
             while output := session.output(1 << 20):
                 output_bytes += len(output)
                 client.receive_data(output)
@@ -150,16 +150,16 @@ def record(arguments: argparse.Namespace) -> tuple[NativeHandler, list[bytes], i
         responded = exchange()
         assert responded == arguments.streams, f"{responded} of {arguments.streams} succeeded"
     session.close()
-    return handler, pieces, output_bytes
+    return handler, chunks, output_bytes
 
 
-def replay(handler: NativeHandler, pieces: list[bytes], output_bytes: int) -> float:
+def replay(handler: NativeHandler, chunks: list[bytes], output_bytes: int) -> float:
     """Return the duration of one pass in seconds. The response size must match the recording."""
     session = make_session(handler)
     sent = 0
     start = time.perf_counter()
-    for piece in pieces:
-        session.receive(piece)
+    for chunk in chunks:
+        session.receive(chunk)
         while output := session.output(1 << 20):
             sent += len(output)
     elapsed = time.perf_counter() - start
@@ -182,9 +182,9 @@ def copy(size: int) -> float:
 
 def main() -> None:
     arguments = parse_arguments()
-    handler, pieces, output_bytes = record(arguments)
+    handler, chunks, output_bytes = record(arguments)
     requests = arguments.batches * arguments.streams
-    best = min(replay(handler, pieces, output_bytes) for _ in range(rounds)) / requests
+    best = min(replay(handler, chunks, output_bytes) for _ in range(rounds)) / requests
     print(f"streams={arguments.streams}: {best * 1e9:.0f} ns/request, {1 / best:,.0f} requests/s")
     response_bytes = output_bytes // requests
     if response_bytes > 1024:

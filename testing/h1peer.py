@@ -133,10 +133,10 @@ class Http1Peer:
 
     def read(self, bytes_max: int = 1 << 20) -> bytes:
         """Return the output, until the session no longer asks for another iteration."""
-        pieces = [self.flush(bytes_max)]
+        chunks = [self.flush(bytes_max)]
         while self.is_notified:
-            pieces.append(self.flush(bytes_max))
-        return b"".join(pieces)
+            chunks.append(self.flush(bytes_max))
+        return b"".join(chunks)
 
     def ask(self, data: bytes = b"", heads: Collection[int] = ()) -> list[Response]:
         """Send *data*, and return the new responses."""

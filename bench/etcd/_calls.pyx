@@ -434,11 +434,11 @@ cdef class Connection:
 
     cdef int flush(self) except -1:
         """Send pending output until the socket would block."""
-        cdef const uint8_t *piece
-        cdef Py_ssize_t size = nghttp2_session_mem_send2(self.session, &piece)
+        cdef const uint8_t *chunk
+        cdef Py_ssize_t size = nghttp2_session_mem_send2(self.session, &chunk)
         while size > 0:
-            append(&self.output, piece, size)
-            size = nghttp2_session_mem_send2(self.session, &piece)
+            append(&self.output, chunk, size)
+            size = nghttp2_session_mem_send2(self.session, &chunk)
         if size == 0 and self.output.size:
             size = send_some(&self.link.sock, self.output.data, self.output.size)
         if size < 0:

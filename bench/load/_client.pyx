@@ -241,13 +241,13 @@ cdef void begin_call(Connection *connection, uint64_t due_ns) noexcept nogil:
 cdef int flush(Connection *connection) noexcept nogil:
     """Send pending output until the socket would block."""
     cdef Loop *loop = &connection.load.loop
-    cdef const uint8_t *piece
+    cdef const uint8_t *chunk
     cdef nghttp2_ssize size
     connection.dirty = False
     while True:
         while connection.output.size < OUTPUT_BYTES:
-            size = nghttp2_session_mem_send2(connection.session, &piece)
-            if size < 0 or buffer_append(&connection.output, piece, <size_t>size) < 0:
+            size = nghttp2_session_mem_send2(connection.session, &chunk)
+            if size < 0 or buffer_append(&connection.output, chunk, <size_t>size) < 0:
                 return fail(loop, b"cannot encode HTTP/2 frames")
             if size == 0:
                 break

@@ -36,8 +36,8 @@ def read_ns() -> float:
     arguments = argparse.Namespace(
         **options, echo=False, snappy=False, same_key=False, call="key", streams=32, batches=400
     )
-    handler, pieces, output_bytes = replay.record(arguments)
-    best_s = min(replay.replay(handler, pieces, output_bytes) for _ in range(replay.rounds))
+    handler, chunks, output_bytes = replay.record(arguments)
+    best_s = min(replay.replay(handler, chunks, output_bytes) for _ in range(replay.rounds))
     read_count: int = arguments.streams * arguments.batches
     return best_s / read_count * 1e9
 

@@ -109,12 +109,12 @@ def test_read_through_session(
     arguments = argparse.Namespace(
         **options, same_key=False, keys=PAIR_COUNT, value_bytes=len(VALUE), streams=32, batches=100
     )
-    handler, pieces, output_bytes = replay.record(arguments)
-    benchmark.pedantic(replay.replay, (handler, pieces, output_bytes), rounds=20, warmup_rounds=2)
+    handler, chunks, output_bytes = replay.record(arguments)
+    benchmark.pedantic(replay.replay, (handler, chunks, output_bytes), rounds=20, warmup_rounds=2)
     session = replay.make_session(handler)
     responses = hashlib.sha256()
-    for piece in pieces:
-        session.receive(piece)
+    for chunk in chunks:
+        session.receive(chunk)
         while output := session.output(1 << 20):
             responses.update(output)
     session.close()

@@ -58,11 +58,11 @@ def digest(arguments: argparse.Namespace) -> str:
 
 def test_reads(benchmark: BenchmarkFixture, arguments: argparse.Namespace) -> None:
     assert digest(arguments) == DIGESTS[arguments.call]
-    handler, pieces, output_bytes = replay.record(arguments)
+    handler, chunks, output_bytes = replay.record(arguments)
     benchmark.extra_info["requests"] = STREAMS * BATCHES
     benchmark.extra_info["response_bytes"] = output_bytes // (STREAMS * BATCHES)
     benchmark.pedantic(
-        replay.replay, args=(handler, pieces, output_bytes), rounds=7, warmup_rounds=1
+        replay.replay, args=(handler, chunks, output_bytes), rounds=7, warmup_rounds=1
     )
     least_ns = benchmark.stats.stats.min / (STREAMS * BATCHES) * 1e9
     print(f"{arguments.call}: {least_ns:,.0f} ns per request")

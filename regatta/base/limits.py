@@ -201,7 +201,7 @@ lateness_idle_interval_s = 0.2  # while the loop is idle
 slice_pairs_max = 1000
 slice_bytes_max = 64 * KIB
 inline_decoding_bytes_max = 256 * KIB  # a thread decodes larger requests
-response_piece_bytes = 256 * KIB  # of a long response, copied in one iteration of the event loop
+response_chunk_bytes = 256 * KIB  # of a long response, copied in one iteration of the event loop
 # Work limits for native reads. A range may read native_call_bytes_max of stored records, and all
 # ranges of one batch of requests native_batch_bytes_max, about 0.5 ms of work. Python handlers
 # take larger ranges, and read them in slices.
@@ -365,7 +365,7 @@ peer_silence_s = 10.0  # without an acknowledgement from a peer, before the conn
 followers_max = 256  # followers connected to one node
 follower_copies_max = 4  # full copies of tables that a node sends to followers at once
 follower_batch_bytes = 256 * KIB  # of log entries in one response: about 10 ms of the data thread
-follower_piece_bytes = MIB  # of records, and of log entries, in one chunk of a full copy
+follower_chunk_bytes = MIB  # of records, and of log entries, in one chunk of a full copy
 follower_pending_bytes_max = 8 * MIB  # of changes, or of one copy, that a follower has yet to apply
 follower_slice_tables = 200  # tables examined in one iteration of the event loop
 follower_pause_s = 0.025  # between two responses, under heavy writes
@@ -405,10 +405,10 @@ gone_table_kept_s = 86_400.0  # how long a follower keeps a table that its leade
 # Backups and restores of tables.
 backups_at_once_max = 4  # that a node sends or receives; each takes a few MiB of memory
 # Copying a chunk takes about 0.1 ms of the event loop, and each chunk is copied several times.
-backup_piece_bytes = MIB
-backup_pieces_together = 8  # from one read snapshot, about 0.25 s; a new one waits for the log
+backup_chunk_bytes = MIB
+backup_chunks_together = 8  # from one read snapshot, about 0.25 s; a new one waits for the log
 backup_bytes_per_second = 32 * MIB  # of one table, so that other calls have most of the time
-backup_chunk_bytes = 256 * KIB
+backup_frame_bytes = 256 * KIB
 backup_timeout_s = 10.0  # for the next chunk, while it cannot be read
 s3_part_bytes = 8 * MIB  # of a multipart upload, unless the table is very large; two are in memory
 s3_part_bytes_max = 64 * MIB

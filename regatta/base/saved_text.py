@@ -18,7 +18,7 @@ BYTE_ORDER_MARKS = {
     codecs.BOM_UTF16_BE: "utf-16",
 }
 mark_bytes_max = max(map(len, BYTE_ORDER_MARKS))
-piece_bytes_max = 1 << 20
+chunk_bytes_max = 1 << 20
 UNMARKED = "it has zero bytes, like UTF-16 without a byte-order mark: save it as UTF-8"
 
 
@@ -45,11 +45,11 @@ def encoding_of(head: bytes) -> str:
 
 def decode(data: bytes) -> str:
     """Return the text of a file, with LF line endings. Raises NotText."""
-    text = "".join(pieces_of(io.BytesIO(data)))
+    text = "".join(chunks_of(io.BytesIO(data)))
     return text.replace("\n\ufeff", "\n").removeprefix("\ufeff").removesuffix("\x1a")
 
 
-def pieces_of(
+def chunks_of(
     file: Readable,
     errors: str = "strict",
     *,
@@ -64,7 +64,7 @@ def pieces_of(
     are, and no chunk ends between a CR and its LF. *count* replaces count_line_ends().
     """
     data = b""
-    while len(data) < mark_bytes_max and (more := file.read1(piece_bytes_max)):
+    while len(data) < mark_bytes_max and (more := file.read1(chunk_bytes_max)):
         data += more
     codec, line_count = encoding or encoding_of(data), 0
     decoder = codecs.getincrementaldecoder(codec)(errors)
@@ -72,7 +72,7 @@ def pieces_of(
     mark = "\ufeff" if encoding and encoding not in BYTE_ORDER_MARKS.values() else ""
     while True:
         try:
-            piece = normalizer.decode(data, final=not data)
+            chunk = normalizer.decode(data, final=not data)
         except UnicodeDecodeError as error:
             if b"\0" in error.object and not encoding and codec == "utf-8":
                 raise UnmarkedText(UNMARKED) from None
@@ -83,15 +83,15 @@ def pieces_of(
             ) from None
         except UnicodeError as error:  # the caller named UTF-16 or UTF-32, and the BOM is missing
             raise NotText(f"it is not {encoding} (line {line_count + 1}): {error}") from None
-        if "\0" in piece and not encoding:
+        if "\0" in chunk and not encoding:
             raise UnmarkedText(UNMARKED)
-        if mark and piece:
-            piece, mark = piece.removeprefix(mark), ""
-        yield piece
+        if mark and chunk:
+            chunk, mark = chunk.removeprefix(mark), ""
+        yield chunk
         if not data:
             return
-        line_count += (count or count_line_ends)(piece)
-        data = file.read1(piece_bytes_max)
+        line_count += (count or count_line_ends)(chunk)
+        data = file.read1(chunk_bytes_max)
 
 
 def count_line_ends(text: str, end: int | None = None) -> int:

@@ -44,7 +44,7 @@ class PreviousRows(NamedTuple):
 NO_ROWS = PreviousRows(dict.fromkeys, lambda *_: False)
 
 
-class Piece(NamedTuple):
+class DecodedPart(NamedTuple):
     """Messages whose keys and values are decoded, and the record at which decoding ended."""
 
     messages: list[Message]
@@ -114,17 +114,17 @@ class Decoder:
             with process:
                 process.kill()
 
-    def pieces(
+    def parts(
         self, topic: str, messages: list[Message], previous: PreviousRows = NO_ROWS
-    ) -> Iterator[Piece]:
+    ) -> Iterator[DecodedPart]:
         """Decode a topic's messages in place, and yield them in order.
 
-        Each piece fits into one topic batch. The record at the `end` of a piece is not decoded,
-        and the next piece begins after it.
+        Each part fits into one topic batch. The record at the `end` of a part is not decoded,
+        and the next part begins after it.
         """
         settings = self._topics.get(topic)
         if settings is None:
-            yield Piece(messages)
+            yield DecodedPart(messages)
             return
         framed = settings.key_format != RAW, settings.value_format != RAW
         rows: Rows = {}
@@ -132,13 +132,13 @@ class Decoder:
         while messages:
             keys, values = take_parts(messages, request_bytes, *framed)
             if not keys:  # an event
-                yield Piece(messages[:1])
+                yield DecodedPart(messages[:1])
                 messages = messages[1:]
                 continue
             found = self._decode(topic, keys, values, rows, obsolete)
             put_parts(messages, found.keys, found.values)
             count = len(found.keys)
-            piece = Piece(
+            part = DecodedPart(
                 messages[:count],
                 {place_of(messages[index]): reason for index, reason in found.skips.items()},
                 uses_stored_rows=bool(rows),
@@ -149,7 +149,7 @@ class Decoder:
             rows, obsolete = {}, set()
             messages = messages[count:]
             if found.cause == protocol.PREVIOUS_ROWS:
-                yield piece
+                yield part
                 first: dict[bytes, Message] = {}
                 for index, key in found.wanted.items():
                     first.setdefault(key, messages[index])
@@ -157,11 +157,11 @@ class Decoder:
                         obsolete.add(index)
                 rows = previous.read(first)
             elif found.cause:
-                piece = piece._replace(end=messages[0], cause=found.cause, problem=found.problem)
-                yield piece._replace(incomplete_key=found.wanted.get(0))
+                part = part._replace(end=messages[0], cause=found.cause, problem=found.problem)
+                yield part._replace(incomplete_key=found.wanted.get(0))
                 messages = messages[1:]
             else:
-                yield piece
+                yield part
 
     def _decode(
         self,

@@ -144,13 +144,13 @@ class Lookahead(TopicScan):
                 self._behind.add(place_of(message)[0])
             else:
                 self._behind.discard(place_of(message)[0])
-        for piece in self.pieces([one for one in messages if one.error() is None]):
-            self._source_table = merged_tables(self._source_table, piece.source_table)
-            for record in piece.messages:
+        for part in self.parts([one for one in messages if one.error() is None]):
+            self._source_table = merged_tables(self._source_table, part.source_table)
+            for record in part.messages:
                 self._collect(record)
-            if piece.cause == TRUNCATE:
+            if part.cause == TRUNCATE:
                 self._pass_on()  # in case the truncate cannot be applied
-                self._collected = LaterDeletes({}, piece.end, self._source_table)
+                self._collected = LaterDeletes({}, part.end, self._source_table)
         if not self._behind:
             self._pass_on()
         return False

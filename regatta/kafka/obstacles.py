@@ -4,7 +4,7 @@ from shlex import quote
 from typing import NamedTuple
 
 from regatta.config.topic_settings import TopicSettings
-from regatta.kafka.decoder import Piece, place_of
+from regatta.kafka.decoder import DecodedPart, place_of
 from regatta.kafka.decoding.protocol import DECODER, RECORD, REGISTRY, SERIALIZER, TRUNCATE
 from regatta.kafka.hints import foreign_framing
 
@@ -39,29 +39,29 @@ class Obstacle(NamedTuple):
         return 5.0 if self.cause in (RECORD, TRUNCATE, SERIALIZER) else 1.0
 
 
-def obstacle_at(piece: Piece, table: str = "") -> Obstacle:
-    """Return the obstacle at the end of a piece, other than a truncate.
+def obstacle_at(part: DecodedPart, table: str = "") -> Obstacle:
+    """Return the obstacle at the end of a part, other than a truncate.
 
     With a *table*, a refill of it is among the remedies.
     """
-    assert piece.end is not None
-    partition, offset = place_of(piece.end)
+    assert part.end is not None
+    partition, offset = place_of(part.end)
     place = f"partition {partition}, offset {offset}"
     skip = "skip such records with the topic's setting on-error=skip"
-    if piece.incomplete_key is None:
-        correction = foreign_framing(piece.end) or "Correct the topic's settings"
+    if part.incomplete_key is None:
+        correction = foreign_framing(part.end) or "Correct the topic's settings"
         remedy = f"{correction}, or {skip}"
     else:
         refill = f". Or try `regatta tables refill {quote(table)}`" if table else ""
         remedy = f"Then {skip}{refill}"
     text = {
-        RECORD: f"stopped at {place}, which cannot be decoded: {piece.problem}. {remedy}",
+        RECORD: f"stopped at {place}, which cannot be decoded: {part.problem}. {remedy}",
         SERIALIZER: f"stopped at {place}, whose Avro bytes lack the length that Apicurio's "
         "serializer writes. If the producer uses Confluent's, give the topic the setting "
         "serializer=confluent, and then refill its table, which may have misread earlier records. "
         "Otherwise set serializer=apicurio",
-    }.get(piece.cause, f"{STATES[piece.cause]} at {place}: {piece.problem}")
-    return Obstacle(piece.cause, text, partition, offset)
+    }.get(part.cause, f"{STATES[part.cause]} at {place}: {part.problem}")
+    return Obstacle(part.cause, text, partition, offset)
 
 
 def changed_settings(settings: TopicSettings) -> Obstacle:

@@ -60,15 +60,15 @@ class DecodingCheck(TopicScan):
         return True
 
     def _decode(self, messages: list[Message], *, are_applied: bool) -> None:
-        for piece in self.pieces(messages):
-            self._corrections.update(piece.corrections)
-            self._source_table = merged_tables(self._source_table, piece.source_table)
-            self._skipped_count += len(piece.skips)
-            self._decoded_count += len(piece.messages) - len(piece.skips) + (piece.end is not None)
-            if piece.cause == SERIALIZER:
+        for part in self.parts(messages):
+            self._corrections.update(part.corrections)
+            self._source_table = merged_tables(self._source_table, part.source_table)
+            self._skipped_count += len(part.skips)
+            self._decoded_count += len(part.messages) - len(part.skips) + (part.end is not None)
+            if part.cause == SERIALIZER:
                 self._corrections.add("Avro keys or values of the type bytes")
             is_partial = self._source_table == SEVERAL_TABLES and not self._settings.truncates_all
-            if piece.cause == TRUNCATE and are_applied and is_partial:
+            if part.cause == TRUNCATE and are_applied and is_partial:
                 self._corrections.add("truncates of one of several database tables")
 
     def _conclude(self) -> None:

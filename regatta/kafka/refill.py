@@ -40,7 +40,7 @@ from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.catch_up import duration
 from regatta.kafka.client import check_brokers, new_consumer, partitions_in
 from regatta.kafka.contents import TopicContents
-from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
+from regatta.kafka.decoder import DecodedPart, Decoder, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows, merged_tables
 from regatta.kafka.descriptions import Descriptions, unix_ms
 from regatta.kafka.gaps import record_count
@@ -48,7 +48,7 @@ from regatta.kafka.moved_keys import MovedKeys
 from regatta.kafka.obstacles import obstacle_at
 from regatta.kafka.old_table import OldTable, record_in
 from regatta.kafka.ordering import Ordering
-from regatta.kafka.patience import patient_pieces
+from regatta.kafka.patience import patient_parts
 from regatta.kafka.polling import SECOND_CLIENT, poll, poll_s, records_max
 from regatta.kafka.previous_rows import has_expired, limited_rows, loss_revision
 from regatta.kafka.skips import log_skips
@@ -277,33 +277,33 @@ class Refill:
     def _add(self, messages: list[Message]) -> None:
         """Add the changes of *messages*. Raises FailedPrecondition at one that stops a topic."""
         previous = PreviousRows(self._rows, self._is_obsolete)
-        for piece in patient_pieces(self._decoder, self._topic, messages, self._stopping, previous):
+        for part in patient_parts(self._decoder, self._topic, messages, self._stopping, previous):
             now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
-            log_skips([(self._topic, *place, reason) for place, reason in piece.skips.items()])
-            self._source_table = merged_tables(self._source_table, piece.source_table)
-            self._has_used_rows |= piece.uses_earlier_records
-            self._commands += self._contents.add(piece.messages, now_ms)
-            for record in piece.messages if self._incomplete else ():
+            log_skips([(self._topic, *place, reason) for place, reason in part.skips.items()])
+            self._source_table = merged_tables(self._source_table, part.source_table)
+            self._has_used_rows |= part.uses_earlier_records
+            self._commands += self._contents.add(part.messages, now_ms)
+            for record in part.messages if self._incomplete else ():
                 self._incomplete.pop(record.key() or b"", None)
-            if piece.end is not None:
-                self._end_piece(piece, piece.end)
+            if part.end is not None:
+                self._end_part(part, part.end)
             if len(self._commands) >= limits.restore_commands_max:
                 self._append()
 
-    def _end_piece(self, piece: Piece, record: Message) -> None:
+    def _end_part(self, part: DecodedPart, record: Message) -> None:
         """Add a truncate, or pass an incomplete record for now. Raises FailedPrecondition."""
-        if piece.cause == TRUNCATE:
+        if part.cause == TRUNCATE:
             count = len(self._partitions)
             if obstacle := truncate_obstacle(self._settings, record, count, self._source_table):
                 raise FailedPrecondition(f"the refill {obstacle.text}")
             self._commands.append(self._contents.truncate(record))
             self._incomplete.clear()
-        elif (key := piece.incomplete_key) is not None:
+        elif (key := part.incomplete_key) is not None:
             self._commands.append(self._contents.delete(record, key))
-            self._incomplete.setdefault(key, obstacle_at(piece).text)
+            self._incomplete.setdefault(key, obstacle_at(part).text)
             self._check_incomplete(incomplete_max)
         else:
-            raise FailedPrecondition(f"the refill {obstacle_at(piece).text}")
+            raise FailedPrecondition(f"the refill {obstacle_at(part).text}")
 
     def _confirm_id(self) -> bool:
         """Return whether the topic's id is known, or it had none. Raises Aborted for another id.

@@ -12,8 +12,8 @@ from regatta.base._scheduling import run_in_background
 from regatta.base.errors import RegattaError
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.client import check_brokers, new_consumer
-from regatta.kafka.decoder import Decoder, Piece
-from regatta.kafka.patience import patient_pieces
+from regatta.kafka.decoder import DecodedPart, Decoder
+from regatta.kafka.patience import patient_parts
 from regatta.kafka.polling import SECOND_CLIENT, poll
 
 log = logging.getLogger("regatta.consumer")
@@ -61,9 +61,9 @@ class TopicScan:
         """Process the records and end events of a poll; return whether the scan is complete."""
         raise NotImplementedError
 
-    def pieces(self, messages: list[Message]) -> Iterator[Piece]:
+    def parts(self, messages: list[Message]) -> Iterator[DecodedPart]:
         """Decode records. Raises Unavailable if the registry or the decoder keep failing."""
-        return patient_pieces(self._decoder, self._settings.topic, messages, self._stopping)
+        return patient_parts(self._decoder, self._settings.topic, messages, self._stopping)
 
     def _run(self) -> None:
         run_in_background()

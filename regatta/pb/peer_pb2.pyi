@@ -143,7 +143,7 @@ class Condition(_message.Message):
     made_up_ms: int
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
-class PieceRequest(_message.Message):
+class ChunkRequest(_message.Message):
     __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table", "for_node_state")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -169,11 +169,11 @@ class PieceRequest(_message.Message):
     for_node_state: bool
     def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_node_state: _Optional[bool] = ...) -> None: ...
 
-class PieceResponse(_message.Message):
-    __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "node_state")
+class ChunkResponse(_message.Message):
+    __slots__ = ("problem", "is_too_old", "chunk", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "node_state")
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
-    PIECE_FIELD_NUMBER: _ClassVar[int]
+    CHUNK_FIELD_NUMBER: _ClassVar[int]
     IS_LAST_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -184,7 +184,7 @@ class PieceResponse(_message.Message):
     NODE_STATE_FIELD_NUMBER: _ClassVar[int]
     problem: str
     is_too_old: bool
-    piece: bytes
+    chunk: bytes
     is_last: bool
     index: int
     term: int
@@ -193,7 +193,7 @@ class PieceResponse(_message.Message):
     reports: bytes
     is_restoring: bool
     node_state: NodeState
-    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., piece: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., node_state: _Optional[_Union[NodeState, _Mapping]] = ...) -> None: ...
+    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., chunk: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., node_state: _Optional[_Union[NodeState, _Mapping]] = ...) -> None: ...
 
 class NodeState(_message.Message):
     __slots__ = ("heard_revisions", "topic_tables", "room_bytes")

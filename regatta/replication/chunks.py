@@ -40,7 +40,7 @@ class TableSender:
         self._cursor: BatchCursor | None = None
         self._sent = TablePosition()  # of the cursor, in the previous chunk
 
-    async def pieces(self) -> AsyncGenerator[CopyResponse]:
+    async def chunks(self) -> AsyncGenerator[CopyResponse]:
         """Yield the chunks. Raises Unavailable, or OutOfRange if the copy must start again."""
         position = self._position
         await self._check_origin()
@@ -92,7 +92,7 @@ class TableSender:
         """Return the entries since the previous chunk and, if those are all, the next keys."""
         table, cursor = offer.table, self._cursor_of(snapshot, offer)
         entries = bytearray()
-        while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
+        while cursor.index < table.applied_index and len(entries) < limits.follower_chunk_bytes:
             index = cursor.index
             batches = cursor.read(snapshot, table, table.applied_index)
             entries += b"".join(one.entries for one in batches)
@@ -134,7 +134,7 @@ class TableSender:
 def add_pairs(chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> None:
     """Add the records after the last key to a chunk. Runs in a thread."""
     chunk.pairs, has_more = chunk_after(
-        snapshot, table, chunk.last_key, PAIRS_FIELD, limits.follower_piece_bytes
+        snapshot, table, chunk.last_key, PAIRS_FIELD, limits.follower_chunk_bytes
     )
     chunk.is_last, chunk.key_count = not has_more, table.key_count
     if has_more:

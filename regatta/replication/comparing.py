@@ -57,7 +57,7 @@ def digests_after(snapshot: ReadSnapshot, table: TableState, last_key: bytes) ->
     for count, pair in enumerate(pairs, 1):
         response.digests.append(digest_of(pair))
         size += len(pair.value)
-        if count == limits.slice_pairs_max or size >= limits.follower_piece_bytes:
+        if count == limits.slice_pairs_max or size >= limits.follower_chunk_bytes:
             response.last_key = pair.key
             break
     return response

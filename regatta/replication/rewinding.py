@@ -213,7 +213,7 @@ def earlier_chunk(
     view, table = timeline.view(Moment(at.revision)), readable(timeline.table)
     table = table._replace(table_id=view.table_id)
     pairs, has_more = chunk_after(
-        snapshot, table, previous.last_key, PAIRS_FIELD, limits.follower_piece_bytes, view.past
+        snapshot, table, previous.last_key, PAIRS_FIELD, limits.follower_chunk_bytes, view.past
     )
     batch = Command.FromString(pairs).batch
     if may_have_leases(snapshot, table) or any(map(can_expire, batch)):

@@ -95,7 +95,7 @@ def add_past_pairs(
     chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState, view: View
 ) -> None:
     """Add the records of a view after the last key to a chunk, except leases. Runs in a thread."""
-    count = limits.follower_piece_bytes * table.key_count // max(table.byte_count, 1)
+    count = limits.follower_chunk_bytes * table.key_count // max(table.byte_count, 1)
     query = RangeRequest(key=chunk.last_key + b"\0", range_end=NO_END, limit=count)
     table = table._replace(table_id=view.table_id)
     chunk.pairs, has_more = pairs_from(

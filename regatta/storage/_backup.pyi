@@ -1,5 +1,5 @@
 def records_of(
-    table: bytes, piece: bytes, last: bytes, has_markers: bool = False, has_leases: bool = False
+    table: bytes, chunk: bytes, last: bytes, has_markers: bool = False, has_leases: bool = False
 ) -> tuple[bytes, bytes]:
     """Return the backup records for a snapshot chunk of *table*, and the chunk's last key.
 

@@ -38,7 +38,7 @@ class StateMachine(BatchWriter):
         """
     def drop_outcomes(self, group: int, last: int) -> None:
         """Delete the outcomes of compacted entries up to *last*. This produces no result."""
-    def add_piece(self, group: int, piece: bytes) -> None:
+    def add_chunk(self, group: int, chunk: bytes) -> None:
         """Queue a snapshot chunk for the group's table; `_snapshot_transfer.pxd` has the format.
 
         The result, the progress of the transfer, is reported for the group `copy_of` | *group*.

@@ -65,10 +65,10 @@ class FreeSpace:
         if self.is_tight:
             self.room_bytes += self._environment.free_page_count() * page_bytes
 
-    def has_room(self, cost_bytes: int, *, in_one_piece: bool, adds_data: bool) -> bool:
+    def has_room(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         """Return whether there is space for *cost_bytes* more."""
         room_bytes = self.room_bytes if adds_data else self.room_bytes + self.lent_bytes
-        return room_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not in_one_piece)
+        return room_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not is_indivisible)
 
     def take(self, cost_bytes: int) -> None:
         """Subtract *cost_bytes*, which a proposal takes."""
@@ -118,10 +118,10 @@ class DiskReserve:
         data may use part of the reserve.
         """
         cost_bytes = cost_of(command_bytes, command_count)
-        in_one_piece = is_large(command_bytes, command_count)
-        fits = self._fits(cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data)
+        is_indivisible = is_large(command_bytes, command_count)
+        fits = self._fits(cost_bytes, is_indivisible=is_indivisible, adds_data=adds_data)
         if self.measure(waiting_bytes, waiting_count, is_urgent=not fits):
-            fits = self._fits(cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data)
+            fits = self._fits(cost_bytes, is_indivisible=is_indivisible, adds_data=adds_data)
         if fits:
             self.log.take(cost_bytes)
             self.data.take(cost_bytes)
@@ -130,7 +130,7 @@ class DiskReserve:
     def would_fit(self, command_bytes: int) -> bool:
         """Return whether there is space for a large proposal that adds data, without taking it."""
         cost_bytes, spaces = cost_of(command_bytes), (self.log, self.data)
-        return all(one.has_room(cost_bytes, in_one_piece=True, adds_data=True) for one in spaces)
+        return all(one.has_room(cost_bytes, is_indivisible=True, adds_data=True) for one in spaces)
 
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.
@@ -147,10 +147,10 @@ class DiskReserve:
         self.data.measure(promised_bytes)
         return True
 
-    def _fits(self, cost_bytes: int, *, in_one_piece: bool, adds_data: bool) -> bool:
+    def _fits(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         for space in (self.log, self.data):
             space.short = not space.has_room(
-                cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data
+                cost_bytes, is_indivisible=is_indivisible, adds_data=adds_data
             )
         return not (self.log.short or self.data.short)
 

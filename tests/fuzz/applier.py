@@ -63,9 +63,9 @@ class Applier:
         (result,) = self.machine.take_results()
         return result
 
-    def add_piece(self, piece: bytes) -> tuple[int, bool, bytes]:
+    def add_chunk(self, chunk: bytes) -> tuple[int, bool, bytes]:
         """Apply a snapshot chunk to the table, and return the result."""
-        self.machine.add_piece(self._group, piece)
+        self.machine.add_chunk(self._group, chunk)
         self.machine.flush()
         while self.machine.committed < self.machine.queued:
             os.eventfd_read(self._turns)

@@ -95,8 +95,8 @@ class Recorder:
     def frames(self) -> list[Frame]:
         """Return all frames sent, without the preface."""
         data = b""
-        while piece := self.client.data_to_send():
-            data += piece
+        while chunk := self.client.data_to_send():
+            data += chunk
         assert data.startswith(PREFACE)
         frames, rest = parse_frames(data[len(PREFACE) :])
         assert not rest
@@ -218,12 +218,12 @@ def call(method: bytes, body: bytes, service: bytes = b"regatta.v1.KV") -> bytes
         )
     )
     data = message(body)
-    pieces = [data[at : at + FRAME_BYTES_MAX] for at in range(0, len(data), FRAME_BYTES_MAX)]
+    chunks = [data[at : at + FRAME_BYTES_MAX] for at in range(0, len(data), FRAME_BYTES_MAX)]
     return encode(
         [
             Frame(SETTINGS, 0, 0, b""),
             Frame(HEADERS, END_HEADERS, 1, headers),
-            *[Frame(DATA, 0, 1, piece) for piece in pieces[:-1]],
-            Frame(DATA, END_STREAM, 1, pieces[-1]),
+            *[Frame(DATA, 0, 1, chunk) for chunk in chunks[:-1]],
+            Frame(DATA, END_STREAM, 1, chunks[-1]),
         ]
     )

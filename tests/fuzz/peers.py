@@ -59,7 +59,7 @@ def take(encoded: bytes) -> Message | None:
         return None
 
 
-def piece(chance: Random, after: int, keys: list[bytes]) -> bytes:
+def chunk(chance: Random, after: int, keys: list[bytes]) -> bytes:
     """Return a snapshot chunk that follows the entry *after* and contains *keys*."""
     index = after + below(chance, 4) + (after == 0)
     entries = []

@@ -144,9 +144,9 @@ def check_nothing_is_held() -> None:
 def chunked(chance: Random, body: bytes) -> bytes:
     """Return a body in chunks, with extensions and trailers."""
     found = b""
-    for piece in (*filter(None, split(chance, body)), b""):
-        found += b"%x%s\r\n" % (len(piece), pick(chance, (b"", b"", b";a", b';a="b"')))
-        found += piece + b"\r\n" if piece else b""
+    for chunk in (*filter(None, split(chance, body)), b""):
+        found += b"%x%s\r\n" % (len(chunk), pick(chance, (b"", b"", b";a", b';a="b"')))
+        found += chunk + b"\r\n" if chunk else b""
     return found + (pick(chance, LINES) + b"\r\n" if chance.random() < 0.2 else b"") + b"\r\n"
 
 
@@ -165,7 +165,7 @@ def encode(chance: Random, request: Request) -> bytes:
 
 
 def split(chance: Random, data: bytes) -> list[bytes]:
-    """Return *data* in pieces."""
+    """Return *data* in chunks."""
     if len(data) < 300 and chance.random() < 0.1:
         return [data[at : at + 1] for at in range(len(data))]
     cuts = sorted(below(chance, len(data)) for _ in range(below(chance, 20)))
@@ -215,8 +215,8 @@ class Conversation:
 def disturb(chance: Random, talk: Conversation, data: bytes) -> None:
     """Send *data* amid timeouts, drains and failing writes, and close at a random moment."""
     session, now_s = talk.peer.session, 1.0
-    for piece in split(chance, data):
-        session.receive(piece)
+    for chunk in split(chance, data):
+        session.receive(chunk)
         now_s += pick(chance, (0, 0, 1, limits.headers_s_max, limits.request_idle_s_max))
         turn = below(chance, 30)
         if turn < 8:
@@ -251,8 +251,8 @@ def http1(directory: Path) -> Iterator[Run]:
             expected = whole.finish()
 
             talk = Conversation(handler, writes, at_once=chance.random() < 0.3)
-            for piece in split(chance, data):
-                talk.peer.session.receive(piece)
+            for chunk in split(chance, data):
+                talk.peer.session.receive(chunk)
                 if chance.random() < 0.5:
                     talk.complete()
                 if chance.random() < 0.7:

@@ -118,10 +118,10 @@ def respond(call: Call) -> None:
 
 def drain(session: Session, bytes_max: int) -> bytes:
     """Return all pending output."""
-    pieces = []
-    while piece := session.output(bytes_max):
-        pieces.append(piece)
-    return b"".join(pieces)
+    chunks = []
+    while chunk := session.output(bytes_max):
+        chunks.append(chunk)
+    return b"".join(chunks)
 
 
 def check_output(output: bytes) -> None:
@@ -336,7 +336,7 @@ def commands(directory: Path) -> Iterator[Run]:
 
 
 @contextmanager
-def pieces(directory: Path) -> Iterator[Run]:
+def chunks(directory: Path) -> Iterator[Run]:
     """Fuzz snapshot chunks. An invalid chunk must abort the transfer and do nothing else."""
     applier = Applier(directory)
     index = 0
@@ -345,10 +345,10 @@ def pieces(directory: Path) -> Iterator[Run]:
         nonlocal index
         after = index if chance.random() < 0.8 else below(chance, 3)
         keys = sorted({pick(chance, messages.KEYS) for _ in range(below(chance, 5))})
-        piece = peers.piece(chance, after, keys)
+        chunk = peers.chunk(chance, after, keys)
         if chance.random() < 0.6:
-            piece = mutate_bytes(chance, piece)
-        code, _, result = applier.add_piece(piece)
+            chunk = mutate_bytes(chance, chunk)
+        code, _, result = applier.add_chunk(chunk)
         assert code in (Code.OK, Code.ABORTED), (code, result)
         index = 0 if code else int.from_bytes(result[:8], "big") % (1 << 62)
         if chance.random() < 0.002:
@@ -493,11 +493,11 @@ def raft_messages(directory: Path) -> Iterator[Run]:
 
 def snappy_input(chance: Random) -> bytes:
     """Return the output of the library's encoder, usually mutated."""
-    pieces = [
+    chunks = [
         mutate_bytes(chance, b"value") * below(chance, 1 + pick(chance, (3, 30, 3000)))
         for _ in range(below(chance, 6))
     ]
-    packed = bytes(cramjam.snappy.compress(b"".join(pieces)))
+    packed = bytes(cramjam.snappy.compress(b"".join(chunks)))
     if chance.random() < 0.2:
         return packed
     if chance.random() < 0.5:  # mutate only the elements after the headers
@@ -634,7 +634,7 @@ TARGETS = {
     "compressed": compressed.records,
     "heads": file_headers.heads,
     "peer": peers.conversations,
-    "piece": pieces,
+    "piece": chunks,
     "backup": backups,
     "changes": changes.changes,
     "replicated": replicated.commands,

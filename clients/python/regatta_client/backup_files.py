@@ -10,7 +10,7 @@ from dataclasses import astuple, dataclass, field
 from pathlib import Path
 from typing import Any, BinaryIO, Literal, Protocol
 
-piece_bytes = 256 << 10
+chunk_bytes = 256 << 10
 listed_names_max = 5
 revision_block = 10**10  # a promotion keeps the incarnation, but skips at least as many revisions
 LIKE_AN_ESCAPE = rb"(?=x(?:5cx)*[89a-f][0-9a-f])"  # after a backslash that is part of a name
@@ -214,8 +214,8 @@ def md5(data: bytes = b"") -> Any:
 def md5_of(path: ReadableFile) -> str:
     """Return the MD5 of a file. Raises OSError."""
     digest = md5()
-    for piece in pieces(path):
-        digest.update(piece)
+    for chunk in chunks(path):
+        digest.update(chunk)
     return str(digest.hexdigest())
 
 
@@ -225,9 +225,9 @@ def size_of(path: ReadableFile) -> int:
         return file.seek(0, os.SEEK_END)
 
 
-def pieces(path: ReadableFile, begin: int = 0, end: int = sys.maxsize) -> Iterator[bytes]:
+def chunks(path: ReadableFile, begin: int = 0, end: int = sys.maxsize) -> Iterator[bytes]:
     """Yield a file's contents in chunks, from offset *begin* up to *end*. Raises OSError."""
     with path.open("rb") as file:
         file.seek(begin)
-        while piece := file.read(max(min(piece_bytes, end - file.tell()), 0)):
-            yield piece
+        while chunk := file.read(max(min(chunk_bytes, end - file.tell()), 0)):
+            yield chunk

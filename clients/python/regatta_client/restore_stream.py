@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from itertools import chain
 
-from regatta_client.backup_files import Folder, ReadableFile, md5, name_of, pieces, size_of
+from regatta_client.backup_files import Folder, ReadableFile, chunks, md5, name_of, size_of
 from regatta_client.frames import frame_of, place_of, records_size
 from regatta_client.listener import BackupListener
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
@@ -50,12 +50,12 @@ def messages(
     yield RestoreMessage(info=info)
     sent, total = sum(sizes[:number]) + begin, sum(sizes) + sum(map(len, last_frames))
     parts = (
-        pieces(files[at], begin if at == number else 0, sizes[at])
+        chunks(files[at], begin if at == number else 0, sizes[at])
         for at in range(number, len(files))
     )
-    for piece in chain(*parts, last_frames):
-        yield RestoreMessage(chunk=SnapshotChunk(data=piece, len=len(piece)))
-        sent += len(piece)
+    for chunk in chain(*parts, last_frames):
+        yield RestoreMessage(chunk=SnapshotChunk(data=chunk, len=len(chunk)))
+        sent += len(chunk)
         listener.progress(name, sent, total)
 
 

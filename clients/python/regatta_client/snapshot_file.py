@@ -17,7 +17,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, BinaryIO, Literal, NamedTuple
 
-from regatta_client.backup_files import FileEnd, SavedTable, md5, pieces, size_of
+from regatta_client.backup_files import FileEnd, SavedTable, chunks, md5, size_of
 from regatta_client.backup_manifest import StoredBackup, manifest_bytes_max, name_for, now
 from regatta_client.backup_storage import StoredFile, Upload, Warn
 
@@ -131,19 +131,19 @@ class SnapshotStorage:
     def _manifest(self) -> tuple[int, bytes]:
         """The offset and the contents of the manifest. Raises ValueError or OSError."""
         path, checksum = self._path, hashlib.sha256()
-        if b"".join(pieces(path, 0, len(HEAD))) != HEAD:
+        if b"".join(chunks(path, 0, len(HEAD))) != HEAD:
             raise ValueError(
                 f"{path} is a snapshot of etcd itself: restore it with `etcdutl snapshot restore`, "
                 "start that etcd, and copy it with `regatta migrate-etcd URL`"
             )
         end = max(size_of(path) - checksum_bytes, offset_bytes)
-        for piece in pieces(path, 0, end):
-            checksum.update(piece)
-        offset = int.from_bytes(b"".join(pieces(path, end - offset_bytes, end)), "little")
-        is_whole = checksum.digest() == b"".join(pieces(path, end))
+        for chunk in chunks(path, 0, end):
+            checksum.update(chunk)
+        offset = int.from_bytes(b"".join(chunks(path, end - offset_bytes, end)), "little")
+        is_whole = checksum.digest() == b"".join(chunks(path, end))
         if not (is_whole and 0 < end - offset < manifest_bytes_max):
             raise ValueError(f"{path} is incomplete or corrupted (checksum mismatch)")
-        return offset, b"".join(pieces(path, offset, end - offset_bytes))
+        return offset, b"".join(chunks(path, offset, end - offset_bytes))
 
     def folders(self) -> list[str]:
         """Return the only folder."""

@@ -70,7 +70,7 @@ cdef struct Record:
     # holds the size of all the run's fields; the others hold 0.
     size_t run_bytes
 
-cdef struct Piece:              # the records of one partition in a draft
+cdef struct Part:               # the records of one partition in a draft
     Record *first
     Record *last
     Record *run                 # first record of the last run; NULL if there is none
@@ -88,7 +88,7 @@ cdef struct Piece:              # the records of one partition in a draft
     uint64_t gap_end
     uint64_t loss_revision
     size_t runs_bytes           # size of the finished runs
-    size_t source_bytes         # this and *bytes* are set by piece_close
+    size_t source_bytes         # this and *bytes* are set by part_close
     size_t bytes
 
 
@@ -357,14 +357,14 @@ cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint
 
 @cython.final
 cdef class BatchBuilder:
-    """An unfinished batch, with a Piece for each partition. After finish() it is empty again."""
+    """An unfinished batch, with a Part for each partition. After finish() it is empty again."""
 
     cdef str topic
     cdef tuple names            # the encoded names of topic and table
     cdef Slice name, table      # borrowed from *names*
-    cdef Piece *pieces
-    cdef Py_ssize_t piece_count
-    cdef PartitionRecords partition_records     # of the last piece
+    cdef Part *parts
+    cdef Py_ssize_t part_count
+    cdef PartitionRecords partition_records     # of the last part
     cdef bint with_epochs
     cdef size_t size_max  # upper limit for the size of the command
     cdef Py_ssize_t record_count
@@ -372,19 +372,19 @@ cdef class BatchBuilder:
     cdef Py_ssize_t superseded_count
     cdef bint has_deadlines
 
-    def __cinit__(self, str topic, bytes table, Py_ssize_t piece_count_max, bint with_epochs):
+    def __cinit__(self, str topic, bytes table, Py_ssize_t part_count_max, bint with_epochs):
         self.topic, self.names, self.with_epochs = topic, (topic.encode(), table), with_epochs
         self.name, self.table = borrow(self.names[0]), borrow(table)
-        self.pieces = <Piece *>calloc(<size_t>piece_count_max, sizeof(Piece))
-        if self.pieces == NULL:
+        self.parts = <Part *>calloc(<size_t>part_count_max, sizeof(Part))
+        if self.parts == NULL:
             raise MemoryError
         self.clear()
 
     def __dealloc__(self):
-        free(self.pieces)
+        free(self.parts)
 
     cdef void clear(self) noexcept:
-        self.piece_count = self.record_count = self.skipped_count = self.superseded_count = 0
+        self.part_count = self.record_count = self.skipped_count = self.superseded_count = 0
         self.partition_records, self.has_deadlines = None, False
         self.size_max = bytes_size(self.table.size) + TYPE_BYTES
 
@@ -394,57 +394,57 @@ cdef class BatchBuilder:
 
         *previous* is the stored position before the record.
         """
-        cdef bint begins_piece = partition_records is not self.partition_records
+        cdef bint begins_part = partition_records is not self.partition_records
         cdef bint begins_run = record.type >= 0 and (
-            begins_piece or self.pieces[self.piece_count - 1].run == NULL
-            or self.pieces[self.piece_count - 1].run.type != record.type)
+            begins_part or self.parts[self.part_count - 1].run == NULL
+            or self.parts[self.part_count - 1].run.type != record.type)
         cdef size_t more = 0
         if record.type >= 0:
             more = message_field_size(record.pair_bytes)
         if begins_run:
             more += HEAD_BYTES_MAX + TYPE_BYTES
-        if begins_piece:
-            more += piece_bytes_max(partition_records, self.name.size)
-        if self.piece_count and self.size_max + more > bytes_max:
+        if begins_part:
+            more += chunk_bytes_max(partition_records, self.name.size)
+        if self.part_count and self.size_max + more > bytes_max:
             return False
         self.size_max += more
-        if begins_piece:
-            self._begin_piece(partition_records, previous, record)
-        self._extend_piece(&self.pieces[self.piece_count - 1], record, begins_run)
+        if begins_part:
+            self._begin_part(partition_records, previous, record)
+        self._extend_part(&self.parts[self.part_count - 1], record, begins_run)
         return True
 
-    cdef int _begin_piece(self, PartitionRecords partition_records, int64_t previous,
-                          Record *first) except -1:
-        cdef Piece *piece = &self.pieces[self.piece_count]
-        memset(piece, 0, sizeof(Piece))
-        piece.first, piece.previous = first, previous
-        piece.partition = partition_records.cursor.partition
-        piece.topic_id = borrow(partition_records.topic_id)
-        piece.complete_ms = partition_records.cursor.complete_ms
-        piece.stored_ttl_ms = partition_records.cursor.stored_ttl_ms
-        piece.settings = partition_records.cursor.settings
-        piece.decoding = partition_records.cursor.decoding
-        piece.source_table = partition_records.cursor.source_table
-        piece.gap_end = partition_records.cursor.gap_end
-        piece.loss_revision = partition_records.cursor.loss_revision
-        self.piece_count += 1
+    cdef int _begin_part(self, PartitionRecords partition_records, int64_t previous,
+                         Record *first) except -1:
+        cdef Part *part = &self.parts[self.part_count]
+        memset(part, 0, sizeof(Part))
+        part.first, part.previous = first, previous
+        part.partition = partition_records.cursor.partition
+        part.topic_id = borrow(partition_records.topic_id)
+        part.complete_ms = partition_records.cursor.complete_ms
+        part.stored_ttl_ms = partition_records.cursor.stored_ttl_ms
+        part.settings = partition_records.cursor.settings
+        part.decoding = partition_records.cursor.decoding
+        part.source_table = partition_records.cursor.source_table
+        part.gap_end = partition_records.cursor.gap_end
+        part.loss_revision = partition_records.cursor.loss_revision
+        self.part_count += 1
         self.partition_records = partition_records
         return 0
 
-    cdef void _extend_piece(self, Piece *piece, Record *record, bint begins_run) noexcept:
-        piece.last, piece.next = record, record.offset + 1
+    cdef void _extend_part(self, Part *part, Record *record, bint begins_run) noexcept:
+        part.last, part.next = record, record.offset + 1
         record.run_bytes = 0
         if record.type == SKIPPED:
-            piece.skipped += 1
+            part.skipped += 1
             self.skipped_count += 1
             return
         if record.type == SUPERSEDED:
             self.superseded_count += 1
             return
         if begins_run:
-            run_close(piece)
-            piece.run = record
-        piece.run.run_bytes += message_field_size(record.pair_bytes)
+            run_close(part)
+            part.run = record
+        part.run.run_bytes += message_field_size(record.pair_bytes)
         self.has_deadlines = self.has_deadlines or record.deadline_ms > 0
         self.record_count += 1
 
@@ -454,59 +454,59 @@ cdef class BatchBuilder:
         cdef size_t size = bytes_size(self.table.size) + TYPE_BYTES
         cdef Py_ssize_t i
         cdef uint8_t *at
-        for i in range(self.piece_count):
-            self.pieces[i].leader_epoch = epoch_of(self.pieces[i].last) if self.with_epochs else -1
-            piece_close(&self.pieces[i], self.name.size)
-            size += message_field_size(self.pieces[i].bytes)
+        for i in range(self.part_count):
+            self.parts[i].leader_epoch = epoch_of(self.parts[i].last) if self.with_epochs else -1
+            part_close(&self.parts[i], self.name.size)
+            size += message_field_size(self.parts[i].bytes)
         batch.topic, batch.has_deadlines = self.topic, self.has_deadlines
         batch.record_count, batch.skipped_count = self.record_count, self.skipped_count
         batch.superseded_count = self.superseded_count
         batch.partitions = tuple(
-            [(self.pieces[i].partition, self.pieces[i].next) for i in range(self.piece_count)])
+            [(self.parts[i].partition, self.parts[i].next) for i in range(self.part_count)])
         batch.command = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
         at = <uint8_t *>PyBytes_AS_STRING(batch.command)
         with nogil:
             at = bytes_write(at, TABLE_FIELD, self.table.data, self.table.size)
             at = number_write(at, TYPE_FIELD, COMMAND_SEQUENCE)
-            for i in range(self.piece_count):
-                at = piece_write(at, &self.pieces[i], self.name)
+            for i in range(self.part_count):
+                at = part_write(at, &self.parts[i], self.name)
         self.clear()
         return batch
 
 
-cdef inline size_t piece_bytes_max(PartitionRecords partition_records, size_t topic_bytes) except 0:
-    """Return the largest size of a piece without its runs."""
+cdef inline size_t chunk_bytes_max(PartitionRecords partition_records, size_t topic_bytes) except 0:
+    """Return the largest size of a part without its runs."""
     return (2 * HEAD_BYTES_MAX + TYPE_BYTES + bytes_size(topic_bytes)
             + bytes_size(borrow(partition_records.topic_id).size) + NUMBERS_BYTES_MAX)
 
 
-# Sizes, which are known once a piece is complete.
+# Sizes, which are known once a part is complete.
 
-cdef void run_close(Piece *piece) noexcept nogil:
-    if piece.run != NULL:
-        piece.runs_bytes += message_field_size(TYPE_BYTES + piece.run.run_bytes)
+cdef void run_close(Part *part) noexcept nogil:
+    if part.run != NULL:
+        part.runs_bytes += message_field_size(TYPE_BYTES + part.run.run_bytes)
 
 
-cdef void piece_close(Piece *piece, size_t topic_bytes) noexcept nogil:
-    run_close(piece)
-    piece.source_bytes = (
-        bytes_size(topic_bytes) + number_size(<uint64_t>piece.partition)
-        + number_size(<uint64_t>piece.previous) + number_size(<uint64_t>piece.next)
-        + number_size(piece.skipped) + bytes_size(piece.topic_id.size)
-        + number_size(<uint64_t>piece.complete_ms) + number_size(<uint64_t>piece.stored_ttl_ms)
-        + number_size(piece.settings) + number_size(piece.decoding) + number_size(piece.source_table)
-        + number_size(piece.gap_end) + far_number_size(piece.loss_revision))
-    if piece.leader_epoch >= 0:
-        piece.source_bytes += 1 + varint_size(<uint64_t>piece.leader_epoch)
-    piece.bytes = (TYPE_BYTES + piece.runs_bytes + SOURCE_TAG_BYTES
-                   + varint_size(piece.source_bytes) + piece.source_bytes)
+cdef void part_close(Part *part, size_t topic_bytes) noexcept nogil:
+    run_close(part)
+    part.source_bytes = (
+        bytes_size(topic_bytes) + number_size(<uint64_t>part.partition)
+        + number_size(<uint64_t>part.previous) + number_size(<uint64_t>part.next)
+        + number_size(part.skipped) + bytes_size(part.topic_id.size)
+        + number_size(<uint64_t>part.complete_ms) + number_size(<uint64_t>part.stored_ttl_ms)
+        + number_size(part.settings) + number_size(part.decoding) + number_size(part.source_table)
+        + number_size(part.gap_end) + far_number_size(part.loss_revision))
+    if part.leader_epoch >= 0:
+        part.source_bytes += 1 + varint_size(<uint64_t>part.leader_epoch)
+    part.bytes = (TYPE_BYTES + part.runs_bytes + SOURCE_TAG_BYTES
+                  + varint_size(part.source_bytes) + part.source_bytes)
 
 
 # Writing. Each function returns the address after the written bytes.
 
-cdef uint8_t *piece_write(uint8_t *at, const Piece *piece, Slice topic) noexcept nogil:
-    cdef const Record *record = piece.first
-    at = head_write(at, COMMAND_SEQUENCE_FIELD, piece.bytes)
+cdef uint8_t *part_write(uint8_t *at, const Part *part, Slice topic) noexcept nogil:
+    cdef const Record *record = part.first
+    at = head_write(at, COMMAND_SEQUENCE_FIELD, part.bytes)
     at = number_write(at, TYPE_FIELD, COMMAND_SEQUENCE)
     while True:
         if record.run_bytes:
@@ -517,27 +517,27 @@ cdef uint8_t *piece_write(uint8_t *at, const Piece *piece, Slice topic) noexcept
             at = bytes_write(at, 1, record.key.data, record.key.size)
             at = bytes_write(at, 4, record.value.data, record.value.size)
             at = far_number_write(at, DEADLINE_FIELD, record.deadline_ms)
-        if record == piece.last:
-            return source_write(at, piece, topic)
+        if record == part.last:
+            return source_write(at, part, topic)
         record = record.following
 
 
-cdef uint8_t *source_write(uint8_t *at, const Piece *piece, Slice topic) noexcept nogil:
+cdef uint8_t *source_write(uint8_t *at, const Part *part, Slice topic) noexcept nogil:
     at = varint_write(at, SOURCE_FIELD << 3 | KIND_BYTES)
-    at = varint_write(at, piece.source_bytes)
+    at = varint_write(at, part.source_bytes)
     at = bytes_write(at, 1, topic.data, topic.size)
-    at = number_write(at, 2, <uint64_t>piece.partition)
-    at = number_write(at, 3, <uint64_t>piece.previous)
-    at = number_write(at, 4, <uint64_t>piece.next)
-    at = number_write(at, 5, piece.skipped)
-    at = bytes_write(at, 6, piece.topic_id.data, piece.topic_id.size)
-    if piece.leader_epoch >= 0:  # 0 is written, too
+    at = number_write(at, 2, <uint64_t>part.partition)
+    at = number_write(at, 3, <uint64_t>part.previous)
+    at = number_write(at, 4, <uint64_t>part.next)
+    at = number_write(at, 5, part.skipped)
+    at = bytes_write(at, 6, part.topic_id.data, part.topic_id.size)
+    if part.leader_epoch >= 0:  # 0 is written, too
         at = varint_write(at, EPOCH_TAG)
-        at = varint_write(at, <uint64_t>piece.leader_epoch)
-    at = number_write(at, 8, <uint64_t>piece.complete_ms)
-    at = number_write(at, 9, <uint64_t>piece.stored_ttl_ms)
-    at = number_write(at, 11, piece.settings)
-    at = number_write(at, 12, piece.decoding)
-    at = number_write(at, 13, piece.source_table)
-    at = number_write(at, 15, piece.gap_end)
-    return far_number_write(at, 16, piece.loss_revision)
+        at = varint_write(at, <uint64_t>part.leader_epoch)
+    at = number_write(at, 8, <uint64_t>part.complete_ms)
+    at = number_write(at, 9, <uint64_t>part.stored_ttl_ms)
+    at = number_write(at, 11, part.settings)
+    at = number_write(at, 12, part.decoding)
+    at = number_write(at, 13, part.source_table)
+    at = number_write(at, 15, part.gap_end)
+    return far_number_write(at, 16, part.loss_revision)

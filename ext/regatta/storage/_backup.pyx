@@ -13,7 +13,7 @@ from regatta.base.wire._command cimport (
 from regatta.base.wire._key_values cimport marker_add, record_add
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._replay cimport Part, Sink
-from regatta.storage._snapshot_transfer cimport PAIR_FIELD, PIECE_MALFORMED, PieceHead, replay_piece
+from regatta.storage._snapshot_transfer cimport PAIR_FIELD, CHUNK_MALFORMED, ChunkHead, replay_chunk
 
 from regatta.base.errors import DataLoss, OutOfRange
 
@@ -52,7 +52,7 @@ cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl
     return _add(sink, COMMAND_ADD_TTL if adds_ttl else COMMAND_TOUCH, pair, range_end, revision)
 
 
-def records_of(bytes table not None, bytes piece not None, bytes last not None,
+def records_of(bytes table not None, bytes chunk not None, bytes last not None,
                bint has_markers=False, bint has_leases=False):
     cdef Buffer buffer = [NULL, 0, 0]
     cdef Records records = [[_add_put, _add_delete, _add_touch, False, 0, 0, 0], &buffer,
@@ -64,7 +64,7 @@ def records_of(bytes table not None, bytes piece not None, bytes last not None,
     memset(&part, 0, sizeof(part))
     part.sink = &records.sink
     part.low, part.high = slice_of(b"\0"), slice_of(high)
-    last_key, content = slice_of(last), slice_of(piece)
+    last_key, content = slice_of(last), slice_of(chunk)
     try:
         with nogil:
             code = _convert(&part, &records, content, &last_key)
@@ -80,29 +80,29 @@ def records_of(bytes table not None, bytes piece not None, bytes last not None,
         buffer_free(&buffer)
 
 
-cdef int _convert(Part *part, Records *records, Slice piece, Slice *last_key) noexcept nogil:
-    cdef PieceHead head
+cdef int _convert(Part *part, Records *records, Slice chunk, Slice *last_key) noexcept nogil:
+    cdef ChunkHead head
     cdef Slice entries, pairs, message
     cdef Pair pair
     cdef int code, found
-    if piece.size < sizeof(head):
-        return PIECE_MALFORMED
-    memcpy(&head, piece.data, sizeof(head))
-    if head.entries_size > piece.size - sizeof(head):
-        return PIECE_MALFORMED
-    entries.data, entries.size = piece.data + sizeof(head), head.entries_size
-    pairs.data, pairs.size = entries.data + entries.size, piece.size - sizeof(head) - entries.size
-    if buffer_reserve(records.buffer, piece.size + piece.size // 4) < 0:
+    if chunk.size < sizeof(head):
+        return CHUNK_MALFORMED
+    memcpy(&head, chunk.data, sizeof(head))
+    if head.entries_size > chunk.size - sizeof(head):
+        return CHUNK_MALFORMED
+    entries.data, entries.size = chunk.data + sizeof(head), head.entries_size
+    pairs.data, pairs.size = entries.data + entries.size, chunk.size - sizeof(head) - entries.size
+    if buffer_reserve(records.buffer, chunk.size + chunk.size // 4) < 0:
         return ENOMEM
-    code = replay_piece(NULL, 0, part, entries)
+    code = replay_chunk(NULL, 0, part, entries)
     found = next_message(&pairs, PAIR_FIELD, &message)
     while code == 0 and found > 0:
         if pair_decode(message, &pair) < 0:
-            return PIECE_MALFORMED
+            return CHUNK_MALFORMED
         code = _add_put(&records.sink, &pair, 0)
         last_key[0] = pair.key
         found = next_message(&pairs, PAIR_FIELD, &message)
-    return PIECE_MALFORMED if found < 0 else code
+    return CHUNK_MALFORMED if found < 0 else code
 
 
 cdef inline Slice slice_of(bytes content) noexcept:

@@ -586,11 +586,11 @@ cdef class Environment:
         """
         cdef int64_t offset = 0
         cdef int64_t size = self._file_bytes()
-        cdef int64_t piece = max(<int64_t>WRITE_OUT_BYTES, size // WRITE_OUTS_MAX)
+        cdef int64_t chunk = max(<int64_t>WRITE_OUT_BYTES, size // WRITE_OUTS_MAX)
         while offset < size:
-            sync_file_range(self.descriptor, offset, piece, SYNC_FILE_RANGE_WAIT_BEFORE
+            sync_file_range(self.descriptor, offset, chunk, SYNC_FILE_RANGE_WAIT_BEFORE
                             | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER)
-            offset += piece
+            offset += chunk
 
     cdef bint may_retry(self, int code) noexcept nogil:
         # LMDB reports a short write on a full disk as EIO, and a failed write of the meta page as

@@ -1,4 +1,4 @@
-"""The receiving side of a snapshot transfer, and the format of its chunks (``piece`` in the code).
+"""The receiving side of a snapshot transfer, and the format of its chunks.
 
 The record ``c`` + group id in ``meta`` holds the progress. The received keys are stored under a
 table id that is not in the catalogue until the snapshot is installed. Each chunk contains the log
@@ -21,20 +21,20 @@ cdef enum:
     COPY_INSTALLED = 2          # it has replaced the table; the log is not yet reset to its index
 
     # Distinct from LMDB's codes.
-    PIECE_MALFORMED = -13
-    PIECE_UNEXPECTED = -14      # the chunk does not continue the transfer
-    PIECE_SHORT = -15           # keys are missing after the last chunk
+    CHUNK_MALFORMED = -13
+    CHUNK_UNEXPECTED = -14      # the chunk does not continue the transfer
+    CHUNK_SHORT = -15           # keys are missing after the last chunk
 
     PAIR_FIELD = 1              # field of a chunk: a KeyValue
-    PIECE_LAST = 1              # a flag: no keys follow
-    PIECE_ESTIMATED = 2         # a flag: the byte count may be wrong
+    CHUNK_LAST = 1              # a flag: no keys follow
+    CHUNK_ESTIMATED = 2         # a flag: the byte count may be wrong
 
     MEMBERS_RECORD = 1          # in place of a group id: the members record follows
     ROLE_RECORD = 2             # likewise: the record of the cluster's role follows
     TABLE_IS_AWAITED = 1        # a TableHead flag: the table is followed and lacks its initial copy
     TABLE_IS_HIDDEN = 2         # another one
 
-cdef struct PieceHead:          # little-endian; followed by the entries, then the KeyValues
+cdef struct ChunkHead:          # little-endian; followed by the entries, then the KeyValues
     uint64_t after_index        # snapshot index before this chunk; 0 for the first chunk
     uint64_t index              # snapshot index after this chunk
     uint64_t term
@@ -85,8 +85,8 @@ cdef inline bint copy_is_complete(const Copy *copy, uint64_t index) noexcept nog
     return copy.state == COPY_COMPLETE and copy.index == index
 
 # Return whether a chunk is the first of a transfer.
-cdef bint piece_is_first(Slice piece) noexcept nogil
+cdef bint chunk_is_first(Slice chunk) noexcept nogil
 # Add a chunk to a snapshot; the caller stores *copy* afterwards.
-cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice piece) noexcept nogil
+cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice chunk) noexcept nogil
 # Apply the entries of a chunk to the part of the table received so far.
-cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil
+cdef int replay_chunk(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil

@@ -108,28 +108,28 @@ cdef int copy_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
     return delete(txn, meta, &key)
 
 
-cdef bint piece_is_first(Slice piece) noexcept nogil:
-    cdef PieceHead head
-    if piece.size < sizeof(head):
+cdef bint chunk_is_first(Slice chunk) noexcept nogil:
+    cdef ChunkHead head
+    if chunk.size < sizeof(head):
         return False
-    memcpy(&head, piece.data, sizeof(head))
+    memcpy(&head, chunk.data, sizeof(head))
     return head.after_index == 0
 
 
-cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice piece) noexcept nogil:
-    cdef PieceHead head
+cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice chunk) noexcept nogil:
+    cdef ChunkHead head
     cdef Slice entries, pairs
     cdef int code
-    if piece.size < sizeof(head):
-        return PIECE_MALFORMED
-    memcpy(&head, piece.data, sizeof(head))
-    if head.entries_size > piece.size - sizeof(head) or head.index < head.after_index:
-        return PIECE_MALFORMED
-    entries.data, entries.size = piece.data + sizeof(head), head.entries_size
-    pairs.data, pairs.size = entries.data + entries.size, piece.size - sizeof(head) - entries.size
+    if chunk.size < sizeof(head):
+        return CHUNK_MALFORMED
+    memcpy(&head, chunk.data, sizeof(head))
+    if head.entries_size > chunk.size - sizeof(head) or head.index < head.after_index:
+        return CHUNK_MALFORMED
+    entries.data, entries.size = chunk.data + sizeof(head), head.entries_size
+    pairs.data, pairs.size = entries.data + entries.size, chunk.size - sizeof(head) - entries.size
     if copy.index != head.after_index or copy.state == COPY_INSTALLED or (
             copy.index and memcmp(copy.incarnation, head.incarnation, INCARNATION_SIZE) != 0):
-        return PIECE_UNEXPECTED
+        return CHUNK_UNEXPECTED
     code = _replay_all(txn, data, copy, entries)
     if code == 0:
         code = _load_all(txn, data, copy, pairs)
@@ -138,11 +138,11 @@ cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice pi
     copy.index, copy.term, copy.closed_index = head.index, head.term, head.closed_index
     memcpy(copy.incarnation, head.incarnation, INCARNATION_SIZE)
     copy.state = COPY_BEGUN
-    if head.flags & PIECE_LAST:
+    if head.flags & CHUNK_LAST:
         copy.state = COPY_COMPLETE
         if copy.table.key_count != head.key_count or copy.table.byte_count != head.byte_count and not (
-                head.flags & PIECE_ESTIMATED or has_estimated_bytes(&copy.table)):
-            return PIECE_SHORT
+                head.flags & CHUNK_ESTIMATED or has_estimated_bytes(&copy.table)):
+            return CHUNK_SHORT
     return 0
 
 
@@ -159,30 +159,30 @@ cdef int _replay_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice entries) noex
     high[copy.last_size] = 0
     part.low.data, part.low.size = <const uint8_t *>b"\0", 1
     part.high.data, part.high.size = high, copy.last_size + 1
-    code = replay_piece(txn, data, &part, entries)
+    code = replay_chunk(txn, data, &part, entries)
     copy.table = part.table
     return code
 
 
-cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil:
+cdef int replay_chunk(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil:
     cdef EntryHead head
     cdef Slice command, marks, none
     cdef int code = 0
     none.data, none.size = NULL, 0
     while code == 0 and entries.size > 0:
         if entries.size < sizeof(head):
-            return PIECE_MALFORMED
+            return CHUNK_MALFORMED
         memcpy(&head, entries.data, sizeof(head))
         if <uint64_t>head.command_size + head.marks_size > entries.size - sizeof(head):
-            return PIECE_MALFORMED
+            return CHUNK_MALFORMED
         command.data, command.size = entries.data + sizeof(head), head.command_size
         marks.data, marks.size = command.data + command.size, head.marks_size
         entries.data = marks.data + marks.size
         entries.size -= sizeof(head) + command.size + marks.size
         if part.sink == NULL and _may_swap_table(command):
-            return PIECE_UNEXPECTED     # nodes before version 0.9 continue past a follower's new copy
+            return CHUNK_UNEXPECTED  # nodes before version 0.9 continue past a follower's new copy
         code = replay(txn, data, part, command, head.revision, marks, none)
-    return PIECE_MALFORMED if code == MARKS_DAMAGED or code == COMMAND_UNKNOWN else code
+    return CHUNK_MALFORMED if code == MARKS_DAMAGED or code == COMMAND_UNKNOWN else code
 
 
 cdef bint _may_swap_table(Slice message) noexcept nogil:
@@ -197,7 +197,7 @@ cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept
     if last.size:
         copy.last_size = <uint32_t>last.size
         memcpy(copy.last, last.data, last.size)
-    return PIECE_MALFORMED if code == MARKS_DAMAGED else code
+    return CHUNK_MALFORMED if code == MARKS_DAMAGED else code
 
 
 cdef bint table_next_in(const uint8_t **at, size_t *size, TableHead *head, Slice *name) noexcept nogil:

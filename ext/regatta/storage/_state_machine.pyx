@@ -108,7 +108,7 @@ cdef enum:
     ITEM_APPLY = 1
     ITEM_MEMBERSHIP = 2
     ITEM_DROP_OUTCOMES = 3
-    ITEM_PIECE = 4
+    ITEM_CHUNK = 4
     ITEM_INSTALL = 5
     ITEM_COPY_END = 6
     ITEM_TRIM = 7
@@ -255,10 +255,10 @@ cdef class StateMachine(BatchWriter):
         """Queue the deletion of the outcomes of compacted entries, up to *last*. No result."""
         self.enqueue(ITEM_DROP_OUTCOMES, 0, group, last, 0, NULL, 0)
 
-    def add_piece(self, uint64_t group, bytes piece not None):
+    def add_chunk(self, uint64_t group, bytes chunk not None):
         """Queue a snapshot chunk. Its result is reported for the group COPY_OF | *group*."""
-        self.enqueue(ITEM_PIECE, 0, COPY_OF | group, 0, 0, <const uint8_t *><char *>piece,
-                     <size_t>len(piece))
+        self.enqueue(ITEM_CHUNK, 0, COPY_OF | group, 0, 0, <const uint8_t *><char *>chunk,
+                     <size_t>len(chunk))
 
     def install(self, uint64_t group, uint64_t index, uint64_t term, bytes membership not None,
                 bytes sources=b""):
@@ -406,7 +406,7 @@ cdef class StateMachine(BatchWriter):
             return ENOMEM if buffer_append(&self.execution.results, &head, sizeof(head)) < 0 else 0
         if buffer_append(&self.execution.results, &head, sizeof(head)) < 0:
             return ENOMEM
-        if item.kind == ITEM_PIECE:
+        if item.kind == ITEM_CHUNK:
             code = transfer_add(&self.execution, txn, item, &status)
         elif item.kind == ITEM_INSTALL:
             code = transfer_install(&self.execution, txn, item, &status)
@@ -618,7 +618,7 @@ cdef class StateMachine(BatchWriter):
     cdef bint is_heavy(self, const Item *item) noexcept nogil:
         cdef Command command
         cdef Slice message
-        if item.kind in (ITEM_PIECE, ITEM_TRIM, ITEM_CONVERT):
+        if item.kind in (ITEM_CHUNK, ITEM_TRIM, ITEM_CONVERT):
             return True
         if item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0:
             return False

@@ -28,8 +28,8 @@ from regatta.storage._record cimport number_write
 from regatta.storage._recorder cimport wall_ms
 from regatta.storage._restoring cimport restoring_drop_all
 from regatta.storage._snapshot_transfer cimport (
-    COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add, copy_is_complete,
-    copy_load, copy_remove, copy_store, piece_is_first,
+    COPY_INSTALLED, CHUNK_MALFORMED, CHUNK_SHORT, CHUNK_UNEXPECTED, Copy, copy_add,
+    copy_is_complete, copy_load, copy_remove, copy_store, chunk_is_first,
 )
 from regatta.storage._staging cimport staging_end, staging_install, staging_is_valid
 
@@ -44,12 +44,12 @@ STAGED_OF = <uint64_t>1 << 61
 cdef int transfer_add(Execution *run, MDB_txn *txn, const Item *item,
                       CommandStatus *status) noexcept nogil:
     cdef uint64_t group = item.group & ~COPY_OF
-    cdef Slice piece
+    cdef Slice chunk
     cdef Copy copy
     cdef uint8_t[16] progress
     cdef int code = copy_load(txn, run.tables.meta, group, &copy)
-    piece.data, piece.size = item_data(item), <size_t>item.size
-    if code == 0 and piece_is_first(piece):
+    chunk.data, chunk.size = item_data(item), <size_t>item.size
+    if code == 0 and chunk_is_first(chunk):
         code = transfer_end(run, txn, group)
         code = MDB_NOTFOUND if code == 0 else code
     if code == MDB_NOTFOUND:
@@ -59,12 +59,12 @@ cdef int transfer_add(Execution *run, MDB_txn *txn, const Item *item,
         run.tables.counters.next_table += 1
         run.tables.counters_dirty = True
     if code == 0:
-        code = copy_add(txn, run.data, run.tables.meta, &copy, piece)
-    if code == PIECE_MALFORMED or code == PIECE_UNEXPECTED or code == PIECE_SHORT:
+        code = copy_add(txn, run.data, run.tables.meta, &copy, chunk)
+    if code == CHUNK_MALFORMED or code == CHUNK_UNEXPECTED or code == CHUNK_SHORT:
         # Delete the whole snapshot, since the chunk may have changed it.
         status.code = ABORTED
-        status.text = (b"keys are missing" if code == PIECE_SHORT else
-                       b"the chunk is out of order" if code == PIECE_UNEXPECTED else
+        status.text = (b"keys are missing" if code == CHUNK_SHORT else
+                       b"the chunk is out of order" if code == CHUNK_UNEXPECTED else
                        b"the chunk is malformed")
         code = copy_store(txn, run.tables.meta, group, &copy)
         return transfer_end(run, txn, group) if code == 0 else code

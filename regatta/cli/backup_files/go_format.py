@@ -12,7 +12,7 @@ from struct import Struct
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.backups import snappy_frames
 from regatta.tables.backups.snappy_frames import Unpacker
-from regatta_client.backup_files import pieces
+from regatta_client.backup_files import chunks
 
 HEAD = Struct("<Q")
 chunk_bytes = 1 << 20  # size of each write
@@ -52,7 +52,7 @@ class Deletions:
 def records(path: Path) -> Iterator[tuple[bytes, Command]]:
     """Yield each record of a backup, both raw (with its length prefix) and decoded."""
     stream, rest = Unpacker(), b""
-    for chunk in pieces(path):
+    for chunk in chunks(path):
         stream.add(chunk)
         while (found := stream.take()) is not None:
             rest, at = rest + found, 0

@@ -14,7 +14,7 @@ from regatta.base.errors import RegattaError, StartError
 from regatta.pb.mvcc_pb2 import Command
 from regatta.storage import leases
 from regatta.tables.backups.backup_stream import RecordReader
-from regatta_client.backup_files import File, Folder, md5, pieces
+from regatta_client.backup_files import File, Folder, chunks, md5
 
 try:
     import sqlite3
@@ -136,11 +136,11 @@ def ascending_records(commands: Iterator[Command]) -> Iterator[Record]:
 def commands_in(folder: Folder, file: File, on_read: OnRead) -> Iterator[Command]:
     """Yield the commands that a node would make of a file, and verify its checksum."""
     reader, digest, damage = RecordReader(0, 0), md5(), None
-    for piece in pieces(folder / file.file_name):
-        digest.update(piece)
-        on_read(len(piece))
+    for chunk in chunks(folder / file.file_name):
+        digest.update(chunk)
+        on_read(len(chunk))
         if damage is None:
-            reader.add(piece)
+            reader.add(chunk)
             try:
                 while steps := reader.take():
                     yield from (Command.FromString(step.command) for step in steps)

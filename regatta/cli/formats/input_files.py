@@ -8,7 +8,7 @@ from itertools import chain
 from typing import BinaryIO, cast
 
 from regatta.base.errors import StartError
-from regatta.base.saved_text import NotText, Readable, pieces_of
+from regatta.base.saved_text import NotText, Readable, chunks_of
 from regatta.cli.formats.encoding import from_text
 
 word_characters_max = 1 << 16
@@ -33,8 +33,8 @@ def words_in(name: str) -> Iterator[str]:
     rest = ""
     try:
         with opened(name) as file:
-            for piece in chain(pieces_of(cast(Readable, file), "surrogateescape"), "\n"):
-                *lines, rest = (rest + piece).split("\n")
+            for chunk in chain(chunks_of(cast(Readable, file), "surrogateescape"), "\n"):
+                *lines, rest = (rest + chunk).split("\n")
                 if len(rest) > word_characters_max:
                     raise NotText("a line is too long to be a key: write one key per line")
                 words = (line.removeprefix("\ufeff").removesuffix("\x1a") for line in lines)

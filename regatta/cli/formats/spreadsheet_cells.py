@@ -28,7 +28,7 @@ MARKUP = "#*>|/`•"  # begins headings, lists and comments, but no formula
 # Spreadsheets drop or change control characters, except for a line feed in text. If they split
 # rows at semicolons, as in many locales, what follows one could begin a formula.
 FRAGILE = re.compile(r"[\0-\t\v-\x1f]|[;\n](?:[^\S\n]|\")*+[=+@-]")
-PIECE = re.compile(rf"([\0-\x1f])|([^\0-\x1f]{{1,{constant_length_max // 2}}})")
+PART = re.compile(rf"([\0-\x1f])|([^\0-\x1f]{{1,{constant_length_max // 2}}})")
 AFTER_SEMICOLON = re.compile(r"(?<=;)(?=[\s\"]*[=+@-])")
 NAME = re.compile(r'"=""(\w+)"" *"')
 TERM = re.compile(r'"([^"]*(?:""[^"]*)*)"|CHAR\(([12]?[0-9]|3[01])\)')
@@ -71,7 +71,7 @@ def cell_of(text: str) -> str:
     terms = (
         f"CHAR({ord(control)})" if control else '"' + constant.replace('"', '""') + '"'
         for part in AFTER_SEMICOLON.split(text)
-        for control, constant in PIECE.findall(part)
+        for control, constant in PART.findall(part)
     )
     return "=" + "&".join(terms)
 

@@ -11,7 +11,7 @@ import zlib
 from collections.abc import Callable
 from typing import Any, BinaryIO, cast
 
-from regatta.base.saved_text import Readable, encoding_of, piece_bytes_max
+from regatta.base.saved_text import Readable, chunk_bytes_max, encoding_of
 from regatta.cli.importers.validation import ImportOptions, Refused
 
 head_bytes = 512
@@ -100,7 +100,7 @@ class Rewound(io.RawIOBase):
             self.head, self._has_ended = self.head + more, not more
         self._unread = self.head
 
-    def read1(self, size: int = piece_bytes_max, /) -> bytes:
+    def read1(self, size: int = chunk_bytes_max, /) -> bytes:
         """Return up to *size* bytes; empty at the end of the file."""
         if self._unread or self._has_ended:
             data, self._unread = self._unread[:size], self._unread[size:]
@@ -129,17 +129,17 @@ class ConcatenatedStreams:
     def __init__(self, file: Readable, decompressor: Callable[[], Any]) -> None:
         self._file, self._new, self._current = file, decompressor, decompressor()
 
-    def read1(self, size: int = piece_bytes_max, /) -> bytes:
+    def read1(self, size: int = chunk_bytes_max, /) -> bytes:
         """Return up to *size* bytes; empty at the end. Raises EOFError for a truncated stream."""
         while True:
             data = b""
             if self._current.eof:
                 data = self._current.unused_data
                 while not (data := data.lstrip(b"\0")):  # padding between streams
-                    if not (data := self._file.read1(piece_bytes_max)):
+                    if not (data := self._file.read1(chunk_bytes_max)):
                         return b""
                 self._current = self._new()
-            elif self._current.needs_input and not (data := self._file.read1(piece_bytes_max)):
+            elif self._current.needs_input and not (data := self._file.read1(chunk_bytes_max)):
                 raise EOFError
             if content := self._current.decompress(data, size):
                 return bytes(content)
@@ -151,7 +151,7 @@ class Uncompressed:
     def __init__(self, file: Readable, name: str) -> None:
         self._file, self._name = file, name
 
-    def read1(self, size: int = piece_bytes_max, /) -> bytes:
+    def read1(self, size: int = chunk_bytes_max, /) -> bytes:
         """Return up to *size* bytes; empty at the end. Raises ValueError for a corrupt file."""
         try:
             return self._file.read1(size)

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import BinaryIO
 
-from regatta.base.saved_text import NotText, UnmarkedText, pieces_of
+from regatta.base.saved_text import NotText, UnmarkedText, chunks_of
 from regatta.cli.formats._puts import Puts
 from regatta.cli.importers._line_ends import count_line_ends
 from regatta.cli.importers._seen_keys import SeenKeys
@@ -56,10 +56,10 @@ class Pairs:
                 self._found = rows
                 yield from rows
             return
-        pieces = pieces_of(
+        chunks = chunks_of(
             content, errors, encoding=wanted.encoding, keep_line_ends=True, count=count_line_ends
         )
-        text = Text(explained(pieces))
+        text = Text(explained(chunks))
         while (begin := text.held.strip(blank)) in ("", "[") and text.more():
             pass
         if wanted.is_table or not (wanted.form or begin.startswith(("{", "["))):
@@ -80,10 +80,10 @@ class Pairs:
         yield from pairs
 
 
-def explained(pieces: Iterator[str]) -> Iterator[str]:
+def explained(chunks: Iterator[str]) -> Iterator[str]:
     """Pass chunks through, converting decoding errors to Refused with a remedy."""
     try:
-        yield from pieces
+        yield from chunks
     except NotText as error:
         raise Refused(
             str(error), ZERO_BYTES if isinstance(error, UnmarkedText) else NOT_UTF_8

@@ -12,8 +12,8 @@ LINE_ENDS = {"lf": "\n", "crlf": "\r\n", "cr": "\r", "any": "\r\n?|\n"}
 class Text:
     """A text buffer. *held* is unread from the index *at* on, and is refilled on demand."""
 
-    def __init__(self, pieces: Iterator[str]) -> None:
-        self._pieces = pieces
+    def __init__(self, chunks: Iterator[str]) -> None:
+        self._chunks = chunks
         self._dropped_lines = 0
         self.held, self.at = "", 0
 
@@ -26,9 +26,9 @@ class Text:
             line = self._dropped_lines + 1
             raise ValueError(f"line {line}: a single value exceeds {held_max >> 20} MiB")
         # Double the buffer, because the caller parses it again from the start.
-        while size <= goal * 2 and (piece := next(self._pieces, None)) is not None:
-            kept.append(piece)
-            size += len(piece)
+        while size <= goal * 2 and (chunk := next(self._chunks, None)) is not None:
+            kept.append(chunk)
+            size += len(chunk)
         self.held, self.at = "".join(kept), 0
         return size > goal
 

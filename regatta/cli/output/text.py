@@ -15,13 +15,13 @@ def is_terminal() -> bool:
     return sys.stdout.isatty()
 
 
-def write(pieces: Iterable[bytes]) -> None:
+def write(chunks: Iterable[bytes]) -> None:
     """Write chunks of bytes to standard output. Raises CommandError if a write fails."""
     try:
-        for piece in pieces:
+        for chunk in chunks:
             written = 0
-            while written < len(piece):  # with PYTHONUNBUFFERED a write may be partial
-                written += sys.stdout.buffer.write(piece[written:]) or 0
+            while written < len(chunk):  # with PYTHONUNBUFFERED a write may be partial
+                written += sys.stdout.buffer.write(chunk[written:]) or 0
         sys.stdout.buffer.flush()
     except BrokenPipeError:
         raise  # the reader has closed the pipe

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from regatta.cli.formats.encoding import as_utf8, from_text, leftover_in
 
 # The regular expressions for the text before, between and after the stars of one name.
-Pieces = list[bytes]
+Literals = list[bytes]
 UNPADDED = re.compile(rb"(?: *(?:\\.|[^ ]))*", re.DOTALL)  # without unescaped trailing spaces
 
 
@@ -64,7 +64,7 @@ def pattern(argument: str) -> Pattern:
     return Pattern(text, tuple(parts), written[-1] == [b""], text.startswith(b"!"))
 
 
-def names_of(text: bytes) -> list[Pieces]:
+def names_of(text: bytes) -> list[Literals]:
     """Translate each name of a pattern. Raises ValueError."""
     from dulwich.wildmatch import MalformedPattern, translate, translate_bracket_expression
 
@@ -96,11 +96,11 @@ def names_of(text: bytes) -> list[Pieces]:
     return names
 
 
-def part_of(pieces: Pieces) -> re.Pattern[bytes] | None:
+def part_of(literals: Literals) -> re.Pattern[bytes] | None:
     """Compile the pattern of one name; None for two or more stars."""
-    if len(pieces) > 2 and not any(pieces):
+    if len(literals) > 2 and not any(literals):
         return None
-    first, *others = pieces
-    # Pieces have fixed lengths, so the first occurrence of each is as good as any later one.
-    inner = b"".join(b"(?>.*?%b)" % piece for piece in others[:-1])
+    first, *others = literals
+    # Literals have fixed lengths, so the first occurrence of each is as good as a later one.
+    inner = b"".join(b"(?>.*?%b)" % literal for literal in others[:-1])
     return re.compile(first + inner + (b".*" + others[-1] if others else b""), re.DOTALL)

@@ -32,7 +32,7 @@ from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
 from regatta.storage.revision_floors import is_short, recovered_floor
 
-piece_bytes = 8 << 20  # bytes of entries applied per batch
+chunk_bytes = 8 << 20  # bytes of entries applied per batch
 index_end = (1 << 64) - 1  # greater than any index
 
 FloorOf = Callable[[int], int]  # returns the revision at which a table with a revision continues
@@ -102,7 +102,7 @@ def added_voters(table: TableState, log: RaftLog) -> set[int]:
 def unapplied_entries(table: TableState, log: RaftLog) -> Iterator[list[Entry]]:
     """Yield a group's entries after its applied index, in batches."""
     index = table.applied_index + 1
-    while entries := log.read(table.group, index, index_end, piece_bytes):
+    while entries := log.read(table.group, index, index_end, chunk_bytes):
         yield entries
         index += len(entries)
 

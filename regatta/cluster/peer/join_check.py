@@ -23,7 +23,7 @@ from regatta.cluster.peer.identity import (
 )
 from regatta.cluster.peer.known import KnownPeers
 from regatta.cluster.peer.transport import PeerTls
-from regatta.pb.peer_pb2 import Handshake, PieceResponse
+from regatta.pb.peer_pb2 import ChunkResponse, Handshake
 from regatta.raft import Message
 
 retry_s = (0.05, 1.0)  # initial and maximum delay between requests to one member
@@ -210,4 +210,4 @@ class InactiveReceiver:
     async def respond(self, request: bytes) -> bytes:
         """Reject requests for snapshot chunks."""
         problem = "the node has not joined the cluster yet"
-        return bytes(PieceResponse(problem=problem).SerializeToString())
+        return bytes(ChunkResponse(problem=problem).SerializeToString())

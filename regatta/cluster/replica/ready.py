@@ -173,7 +173,7 @@ class ReadyHandler:
         self.waiting: list[Replica] = []  # with writes that wait for another leader
         self._forwarder = WriteForwarder(self._run_id, self._send, reserve) if reserve else None
         # Called with a group and the result of storing one of its snapshot chunks.
-        self.on_piece: Callable[[int, Result], None] | None = None
+        self.on_chunk: Callable[[int, Result], None] | None = None
         self._checkpoints = checkpoints
         # Installed snapshots that are not durable yet.
         self._installed: list[tuple[int, Replica, Snapshot]] = []
@@ -594,8 +594,8 @@ class ReadyHandler:
             for group, results in self._machines.take_group_results():
                 if group < copy_of or group >= stopped:
                     self._results.append((group, results, 0))
-                elif self.on_piece is not None:
-                    self.on_piece(group - copy_of, results[-1])
+                elif self.on_chunk is not None:
+                    self.on_chunk(group - copy_of, results[-1])
         left = self.slice_max
         while self._results:
             if not left:

@@ -75,8 +75,8 @@ class EtcdUpload:
         yield RestoreMessage(info=info)
         yield chunk_message(snappy_frames.stream_identifier)
         try:
-            for block in joined(self._blocks(), limits.backup_chunk_bytes):
-                yield from map(chunk_message, snappy_frames.pack(block, limits.backup_chunk_bytes))
+            for block in joined(self._blocks(), limits.backup_frame_bytes):
+                yield from map(chunk_message, snappy_frames.pack(block, limits.backup_frame_bytes))
             if copy.record_count != info.key_count:
                 raise CountChanged("etcd's leases changed during the copy", "Try again.")
         except Exception as error:

@@ -18,7 +18,7 @@ from regatta.kafka.client import partitions_in
 from regatta.kafka.consuming.events import EventReceiver
 from regatta.kafka.consuming.flows import Flows, poll_s
 from regatta.kafka.consuming.stored_positions import StoredPositions
-from regatta.kafka.decoder import Decoder, Piece, PreviousRows, place_of
+from regatta.kafka.decoder import DecodedPart, Decoder, PreviousRows, place_of
 from regatta.kafka.decoding.protocol import TRUNCATE, Rows
 from regatta.kafka.descriptions import Descriptions, unix_ms
 from regatta.kafka.gaps import Gaps
@@ -113,11 +113,11 @@ class Batcher:
         previous = PreviousRows(
             partial(self._rows, client, topic), partial(self._is_obsolete, topic)
         )
-        decode = partial(self._decoder.pieces, topic.name, previous=previous)
+        decode = partial(self._decoder.parts, topic.name, previous=previous)
         is_confirmed = not topic.id
-        for piece in chain.from_iterable(map(decode, parts)):
+        for part in chain.from_iterable(map(decode, parts)):
             if (
-                piece.replaces_placeholders
+                part.replaces_placeholders
                 and not is_confirmed
                 and topic.name in self._flows.flowing
             ):
@@ -125,13 +125,13 @@ class Batcher:
                 self._confirm_id(client, topic)
             if topic.name not in self._flows.flowing:  # it was held during the wait for rows
                 return
-            superseded = keys.resolve(piece.messages) if keys else set()
+            superseded = keys.resolve(part.messages) if keys else set()
             if lookahead := self._flows.lookaheads.running.get(topic.name):
-                superseded |= lookahead.omitted(piece.messages)
-            self._stored.describe_decoding(topic, piece.source_table)
-            self._submit(client, piece.messages, superseded, piece.skips)
-            if piece.end is not None and not topic.held:
-                self._end_piece(client, topic, piece, piece.end)
+                superseded |= lookahead.omitted(part.messages)
+            self._stored.describe_decoding(topic, part.source_table)
+            self._submit(client, part.messages, superseded, part.skips)
+            if part.end is not None and not topic.held:
+                self._end_part(client, topic, part, part.end)
             # Decoded records may be much larger than the poll.
             while (
                 topic.settings.formats and self._flows.feed.is_full and not self._stopping.is_set()
@@ -168,18 +168,18 @@ class Batcher:
         lookahead = self._flows.lookaheads.running.get(topic.name)
         return lookahead is not None and lookahead.is_deleted_later(record, key)
 
-    def _end_piece(self, client: Client, topic: Topic, piece: Piece, record: Message) -> None:
+    def _end_part(self, client: Client, topic: Topic, part: DecodedPart, record: Message) -> None:
         """Apply a truncate, or block the topic at a record that was not decoded."""
         partition, offset = place_of(record)
         if (cursor := topic.cursors.get(partition)) is None or offset < cursor.position:
             return  # fetched before a seek
-        if piece.incomplete_key:
+        if part.incomplete_key:
             self._flows.lookaheads.require(topic, clock.monotonic(), frees_quota=False)
-        if piece.cause != TRUNCATE:
-            self._flows.block(client, topic, obstacle_at(piece, topic.settings.table))
+        if part.cause != TRUNCATE:
+            self._flows.block(client, topic, obstacle_at(part, topic.settings.table))
         elif self._flows.await_batches(client, topic):
             try:
-                if obstacle := self.truncate(client, topic, record, piece.source_table):
+                if obstacle := self.truncate(client, topic, record, part.source_table):
                     self._flows.block(client, topic, obstacle)
             except (KafkaException, Unavailable) as error:
                 self._flows.hold(

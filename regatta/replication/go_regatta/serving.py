@@ -141,7 +141,7 @@ def responses_of(changes: list[bytes], revisions: range, last: int) -> Iterator[
             raise OutOfRange
         response.commands_response.commands.add(leader_index=revision, command=command)
         size += command.ByteSize()
-        if size >= limits.follower_piece_bytes or revision == revisions[-1]:
+        if size >= limits.follower_chunk_bytes or revision == revisions[-1]:
             yield response
             response, size = ReplicateResponse(leader_index=last), 0
 
@@ -165,4 +165,4 @@ def pack(commands: Iterable[Command], times: int = 1) -> list[bytes]:
     """Return commands as length-prefixed records in Snappy frames."""
     encoded = (command.SerializeToString() for command in commands)
     records = b"".join((len(one).to_bytes(8, "little") + one) * times for one in encoded)
-    return snappy_frames.pack(records, limits.backup_chunk_bytes) if records else []
+    return snappy_frames.pack(records, limits.backup_frame_bytes) if records else []

@@ -28,7 +28,7 @@ from regatta.server.net.events import CONNECTION_ENDS
 from regatta.server.net.identify import peer_of
 from regatta.server.net.origin import Guard
 
-piece_bytes = 64 * limits.KIB  # size of the chunks in which a response is written
+chunk_bytes = 64 * limits.KIB  # size of the chunks in which a response is written
 # Bytes of a body that are parsed in one iteration of the event loop, or a sixteenth as many chunks.
 read_bytes = 16 * limits.KIB
 fault_lines = 10, 10.0  # log lines about malformed requests, and the interval in seconds
@@ -177,8 +177,8 @@ async def send_events(
                         await response.prepare(request)
                     is_whole = False
                     # In chunks, since a TLS transport would hide that the client does not read.
-                    for start in range(0, len(event), piece_bytes):
-                        await response.write(event[start : start + piece_bytes])
+                    for start in range(0, len(event), chunk_bytes):
+                        await response.write(event[start : start + chunk_bytes])
                     is_whole = event.endswith(b"\n\n")
         except TimeoutError:
             response.force_close()

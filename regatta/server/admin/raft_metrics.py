@@ -51,7 +51,7 @@ def events(engine: Engine, group: int) -> tuple[int, int, int, int, int]:
 def transport_metrics(peers: Transport | None, engine: Engine) -> Iterator[Metric]:
     """Return the metrics of peer connections; all are 0 on a single node."""
     links = [*peers.links.values(), *peers.closed_links] if peers is not None else []
-    given, not_given, taken = engine.status.pieces
+    given, not_given, taken = engine.status.chunks
     counters = {
         "message_send_success": ("Messages sent.", sum(link.sent_count for link in links)),
         "message_send_failure": (

@@ -52,7 +52,7 @@ class Backups:
         ),
         "Backup": Policy(
             None,
-            lambda request: limits.backup_chunk_bytes,
+            lambda request: limits.backup_frame_bytes,
             request_bytes_max=limits.short_request_bytes_max,
         ),
         "RecordBackup": Policy(

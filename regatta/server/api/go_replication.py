@@ -25,7 +25,7 @@ from regatta.tables.engine import Engine
 
 STREAM = Policy(
     None,
-    lambda request: limits.follower_piece_bytes,
+    lambda request: limits.follower_chunk_bytes,
     request_bytes_max=limits.short_request_bytes_max,
     idle_s_max=limits.original_reading_s_max,
 )

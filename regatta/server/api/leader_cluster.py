@@ -126,9 +126,9 @@ class Leader:
         with self.offers.copy_slot(context.subject, may_take_all=context.reads_everything):
             clearance = context.clearance(request.position.table)
             sender = TableSender(self._engine, self.offers, request, clearance)
-            async with aclosing(sender.pieces()) as found:
-                async for piece in found:
-                    yield piece
+            async with aclosing(sender.chunks()) as found:
+                async for chunk in found:
+                    yield chunk
 
     async def digests(self, request: DigestsRequest, context: Context) -> DigestsResponse:
         """Return a digest of each of the next records of a table."""

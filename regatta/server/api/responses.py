@@ -49,12 +49,12 @@ def why_unknown(path: bytes, methods: Collection[bytes]) -> str:
 
 
 async def send(call: Call, message: bytes) -> None:
-    """Send a response message. A long one is compressed in a thread, and copied in pieces."""
+    """Send a response message. A long one is compressed in a thread, and copied in chunks."""
     packed = None
     if call.response_encoding != "identity" and len(message) > limits.slice_bytes_max:
         packed = await asyncio.to_thread(compress, call.response_encoding, message)
     message, is_compressed = packed or message, packed is not None
-    if len(message) <= (size := limits.response_piece_bytes):
+    if len(message) <= (size := limits.response_chunk_bytes):
         call.send_message(message, compressed=is_compressed)
         return
     start = 0

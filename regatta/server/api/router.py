@@ -398,10 +398,10 @@ class RestExchange(Exchange):
         )
         if not isinstance(body, bytes):
             await self._respond_with_stream(status, headers, body)
-        elif len(body) <= limits.response_piece_bytes:
+        elif len(body) <= limits.response_chunk_bytes:
             self._respond(status, headers, body)
         else:
-            await self._respond_in_pieces(status, with_length(status, headers, body), body)
+            await self._respond_in_chunks(status, with_length(status, headers, body), body)
 
     def _set_endless(self) -> None:
         self.endless = True
@@ -429,7 +429,7 @@ class RestExchange(Exchange):
                 await self.until_writable()
         self.call.end_response()
 
-    async def _respond_in_pieces(
+    async def _respond_in_chunks(
         self, status: int, headers: list[tuple[str, str]], body: bytes
     ) -> None:
         """Send a large body in chunks, one per event loop iteration."""
@@ -437,9 +437,9 @@ class RestExchange(Exchange):
         self.connection.half_close.discard(self._abandon)
         self.call.send_head(status, encoded(headers))
         try:
-            for start in range(0, len(body), limits.response_piece_bytes):
+            for start in range(0, len(body), limits.response_chunk_bytes):
                 self.call.send_data(
-                    body[start : start + limits.response_piece_bytes], encoded=False
+                    body[start : start + limits.response_chunk_bytes], encoded=False
                 )
                 await asyncio.sleep(0)
             is_complete = True

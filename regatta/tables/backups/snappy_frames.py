@@ -13,10 +13,10 @@ NO_FRAMES = "it is not in the Snappy framing format, or was modified"
 COMPRESSED, UNCOMPRESSED = 0, 1  # types of data frames; the data follows a 4-byte checksum
 
 
-def pack(data: bytes, piece_bytes: int) -> list[bytes]:
-    """Return *data* as frames, in chunks of at most *piece_bytes*, without the identifier."""
+def pack(data: bytes, chunk_bytes: int) -> list[bytes]:
+    """Return *data* as frames, in chunks of at most *chunk_bytes*, without the identifier."""
     packed = memoryview(cramjam.snappy.compress(data))[len(stream_identifier) :]
-    return [bytes(packed[at : at + piece_bytes]) for at in range(0, len(packed), piece_bytes)]
+    return [bytes(packed[at : at + chunk_bytes]) for at in range(0, len(packed), chunk_bytes)]
 
 
 class Unpacker:

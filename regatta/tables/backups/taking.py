@@ -22,7 +22,7 @@ from regatta.base.errors import (
 )
 from regatta.base.threads import in_background
 from regatta.pb.maintenance_pb2 import BackupRequest
-from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage import TableState
 from regatta.storage._backup import records_of
@@ -50,16 +50,16 @@ async def take(
     Raises NotFound if the table does not exist or is deleted during the backup, FailedPrecondition
     if the earlier backup cannot be continued, and Aborted if the backup must be restarted.
     """
-    piece_request, table = await begin(engine, request, clearance)
+    chunk_request, table = await begin(engine, request, clearance)
     highest, was_restoring = highest_revision(engine, table), awaits_restore(engine, table)
-    record = snappy_frames.pack(revision_record(highest), limits.backup_chunk_bytes)
+    record = snappy_frames.pack(revision_record(highest), limits.backup_frame_bytes)
     yield chunk_of(snappy_frames.stream_identifier)
     for data in record if highest else ():
         yield chunk_of(data)
     end = None
     while end is None:
         try:
-            packed, end = await next_pieces(engine, piece_request, bool(request.since_index))
+            packed, end = await next_chunks(engine, chunk_request, bool(request.since_index))
         except OutOfRange as error:
             if request.since_index:
                 raise cannot_continue(request, str(error)) from None
@@ -121,31 +121,31 @@ def time_of(engine: Engine) -> int:
         return 0
 
 
-async def next_pieces(
-    engine: Engine, piece_request: PieceRequest, has_markers: bool
+async def next_chunks(
+    engine: Engine, chunk_request: ChunkRequest, has_markers: bool
 ) -> tuple[list[bytes], TableState | None]:
     """Return the next chunks and, if they complete the backup, the state that it reflects."""
     # Not closed here: after a cancellation a thread may still be reading the snapshot. It closes
     # when the last reference is dropped.
     snapshot = engine.snapshot()
-    response = await next_piece(engine, piece_request, snapshot)
-    table = readable(snapshot.find(piece_request.table))
-    packed = await in_background(pack, table, piece_request, response, has_markers)
-    for _ in range(limits.backup_pieces_together - 1):
+    response = await next_chunk(engine, chunk_request, snapshot)
+    table = readable(snapshot.find(chunk_request.table))
+    packed = await in_background(pack, table, chunk_request, response, has_markers)
+    for _ in range(limits.backup_chunks_together - 1):
         if response.is_last:
             break
-        await asyncio.sleep(limits.backup_piece_bytes / limits.backup_bytes_per_second)
-        following = await engine.peers.sender.make(piece_request, snapshot)
+        await asyncio.sleep(limits.backup_chunk_bytes / limits.backup_bytes_per_second)
+        following = await engine.peers.sender.make(chunk_request, snapshot)
         if following.problem or following.is_too_old:
             break  # the next call reads a newer snapshot
         response = following
-        packed += await in_background(pack, table, piece_request, response, has_markers)
+        packed += await in_background(pack, table, chunk_request, response, has_markers)
     return packed, table if response.is_last else None
 
 
 async def begin(
     engine: Engine, request: BackupRequest, clearance: Clearance
-) -> tuple[PieceRequest, TableState]:
+) -> tuple[ChunkRequest, TableState]:
     """Return the request for the first chunk, and the table's state.
 
     The backup will include all writes acknowledged so far.
@@ -159,11 +159,11 @@ async def begin(
         ) from None
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(request.table))
-    piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
+    chunk_request = ChunkRequest(group=table.group, table=request.table, for_backup=True)
     if request.since_index:
-        piece_request.index = await continued_index(engine, table, request, clearance)
-        piece_request.incarnation, piece_request.last_key = table.incarnation, every_key
-    return piece_request, table
+        chunk_request.index = await continued_index(engine, table, request, clearance)
+        chunk_request.incarnation, chunk_request.last_key = table.incarnation, every_key
+    return chunk_request, table
 
 
 async def continued_index(
@@ -196,19 +196,19 @@ def cannot_continue(request: BackupRequest, cause: str = "") -> FailedPreconditi
     )
 
 
-async def next_piece(
-    engine: Engine, piece_request: PieceRequest, snapshot: ReadSnapshot
-) -> PieceResponse:
-    """Read the chunk that *piece_request* asks for from *snapshot*."""
+async def next_chunk(
+    engine: Engine, chunk_request: ChunkRequest, snapshot: ReadSnapshot
+) -> ChunkResponse:
+    """Read the chunk that *chunk_request* asks for from *snapshot*."""
     deadline_s = clock.monotonic() + limits.backup_timeout_s
     while True:
-        response = await engine.peers.sender.make(piece_request, snapshot)
+        response = await engine.peers.sender.make(chunk_request, snapshot)
         if not (response.problem or response.is_too_old):
             return response
         # Check whether the cause is that the table, and with it its log, was deleted.
         with engine.snapshot() as newest:
-            table = newest.find(piece_request.table)
-        if table is None or table.group != piece_request.group:
+            table = newest.find(chunk_request.table)
+        if table is None or table.group != chunk_request.group:
             raise NotFound("the table was deleted during the backup", reason=Reason.TABLE_GONE)
         if response.is_too_old:
             raise Aborted(
@@ -222,16 +222,16 @@ async def next_piece(
 
 
 def pack(
-    table: TableState, piece_request: PieceRequest, response: PieceResponse, has_markers: bool
+    table: TableState, chunk_request: ChunkRequest, response: ChunkResponse, has_markers: bool
 ) -> list[bytes]:
     """Convert a transfer chunk to backup chunks.
 
-    Advances *piece_request* to the next transfer chunk. Raises OutOfRange if records cannot
+    Advances *chunk_request* to the next transfer chunk. Raises OutOfRange if records cannot
     express its changes.
     """
-    piece = response.piece
-    _, piece_request.index, _, _, _, _, piece_request.incarnation, _, _ = HEAD.unpack_from(piece)
-    records, piece_request.last_key = records_of(
-        table.name, piece, piece_request.last_key, has_markers, bool(table.meta.key_space.changed)
+    chunk = response.chunk
+    _, chunk_request.index, _, _, _, _, chunk_request.incarnation, _, _ = HEAD.unpack_from(chunk)
+    records, chunk_request.last_key = records_of(
+        table.name, chunk, chunk_request.last_key, has_markers, bool(table.meta.key_space.changed)
     )
-    return snappy_frames.pack(records, limits.backup_chunk_bytes)
+    return snappy_frames.pack(records, limits.backup_frame_bytes)

@@ -26,7 +26,7 @@ from regatta.cluster.replica.opening import check_members
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
 from regatta.pb.members_pb2 import DEADLINES, Member
-from regatta.pb.peer_pb2 import Handshake, NodeState, PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse, Handshake, NodeState
 from regatta.raft import Message
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
@@ -38,8 +38,8 @@ log = logging.getLogger("regatta.engine")
 
 copies_poll_s = 0.1
 time_wait_s, time_poll_s = 5.0, 0.01
-FOR_REPORTS = PieceRequest(for_reports=True).SerializeToString()
-FOR_NODE_STATE = PieceRequest(for_node_state=True).SerializeToString()
+FOR_REPORTS = ChunkRequest(for_reports=True).SerializeToString()
+FOR_NODE_STATE = ChunkRequest(for_node_state=True).SerializeToString()
 
 
 class Peers:
@@ -129,12 +129,12 @@ class Peers:
     async def respond(self, request: bytes) -> bytes:
         """Return the response to another node's request."""
         if request == FOR_REPORTS:
-            return PieceResponse(reports=self.reports()).SerializeToString()
+            return ChunkResponse(reports=self.reports()).SerializeToString()
         if request == FOR_NODE_STATE:
             state = self.node_state()
             with suppress(OSError, RegattaError, StartError):
                 state.room_bytes = max(self._driver.admission.data_room_bytes(), 0)
-            return PieceResponse(node_state=state).SerializeToString()
+            return ChunkResponse(node_state=state).SerializeToString()
         return await self.sender.respond(request)
 
     async def reports_of_others(self) -> dict[int, bytes | None]:
@@ -153,17 +153,17 @@ class Peers:
         states = {node: one.node_state for node, one in responses.items() if one}
         return {node: one.room_bytes for node, one in states.items() if one.HasField("room_bytes")}
 
-    async def _ask_others(self, request: bytes) -> dict[int, PieceResponse | None]:
+    async def _ask_others(self, request: bytes) -> dict[int, ChunkResponse | None]:
         nodes = list(self._driver.other_nodes)
         responses = await asyncio.gather(*(self._response_of(node, request) for node in nodes))
         return dict(zip(nodes, responses, strict=True))
 
-    async def _response_of(self, node: int, request: bytes) -> PieceResponse | None:
+    async def _response_of(self, node: int, request: bytes) -> ChunkResponse | None:
         if self._ask is None or not self._driver.is_reachable(node):
             return None
         try:
             async with asyncio.timeout(limits.peer_reports_wait_s):
-                response = PieceResponse.FromString(await self._ask(node, request))
+                response = ChunkResponse.FromString(await self._ask(node, request))
         except (OSError, TimeoutError):
             return None
         return None if response.problem else response

@@ -96,7 +96,7 @@ class EngineStatus:
         return backlog.count, backlog.bytes
 
     @property
-    def pieces(self) -> tuple[int, int, int]:
+    def chunks(self) -> tuple[int, int, int]:
         """The numbers of snapshot chunks sent, requested but not sent, and received."""
         sender, fetcher = self._peers.sender, self._peers.fetcher
         return sender.sent_count, sender.failed_count, fetcher.received_count if fetcher else 0

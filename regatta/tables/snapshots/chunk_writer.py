@@ -25,20 +25,20 @@ class CopyWriter:
         """Register with the driver for the results of stored chunks."""
         self._driver, self._storage = driver, driver.storage
         # Results of the chunks being stored; at most one per group.
-        self._pieces: dict[int, asyncio.Future[Result]] = {}
-        driver.handler.on_piece = self._on_stored
+        self._chunks: dict[int, asyncio.Future[Result]] = {}
+        driver.handler.on_chunk = self._on_stored
 
-    async def add(self, replica: Replica, piece: bytes, *, is_staged: bool) -> Result:
+    async def add(self, replica: Replica, chunk: bytes, *, is_staged: bool) -> Result:
         """Add a chunk to a group's incoming snapshot, and return the transfer's progress."""
         group = replica.id | staged_of if is_staged else replica.id
         waiter: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
-        self._pieces[group] = waiter
-        self._storage.machine.add_piece(group, piece)
+        self._chunks[group] = waiter
+        self._storage.machine.add_chunk(group, chunk)
         self._storage.machine.flush()
         return await waiter
 
     def _on_stored(self, group: int, result: Result) -> None:
-        waiter = self._pieces.pop(group, None)
+        waiter = self._chunks.pop(group, None)
         if waiter is not None and not waiter.done():
             waiter.set_result(result)
 

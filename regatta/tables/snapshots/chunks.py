@@ -1,4 +1,4 @@
-"""Builds the chunks of a snapshot transfer (called pieces in the peer protocol).
+"""Builds the chunks of a snapshot transfer.
 
 Each chunk is read from a new read snapshot. It begins with the log entries since the previous
 chunk, which update the keys copied so far, and continues with more keys. No read snapshot is held
@@ -17,7 +17,7 @@ from regatta.cluster.replica import format6
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import meta_message, sources_of
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
 from regatta.storage._read_snapshot import RestoreState
@@ -40,13 +40,13 @@ UNDO_POINTS_FOLLOW = 4  # likewise for the record of the undo points
 IS_RESTORED = "the table is being restored"
 
 
-def make_piece(
+def make_chunk(
     snapshot: ReadSnapshot,
     log: RaftLog,
     replica: Replica,
-    request: PieceRequest,
+    request: ChunkRequest,
     stalled: RestoreState | None,
-) -> PieceResponse:
+) -> ChunkResponse:
     """Return the next chunk of the transfer that *request* describes. Runs in a thread.
 
     *stalled* is the state in which the table's restore has stalled, if it has.
@@ -54,16 +54,16 @@ def make_piece(
     try:
         table = snapshot.find(request.table, hidden=not request.for_backup)
         if table is None or table.group != request.group:
-            return PieceResponse(problem="the table does not exist on this node")
+            return ChunkResponse(problem="the table does not exist on this node")
         if not request.reads_table_meta:
             table = format6.marked(table)
         staged = None if request.for_backup else snapshot.restoring(table.group)
         if staged and not (staged == stalled and request.reads_staged_table):
-            return PieceResponse(problem=IS_RESTORED, is_restoring=True)
+            return ChunkResponse(problem=IS_RESTORED, is_restoring=True)
         if request.for_staged_table:
-            return make_staged_piece(snapshot, table, staged, request)
+            return make_staged_chunk(snapshot, table, staged, request)
         if request.index > table.applied_index and not request.for_backup:
-            return PieceResponse(problem="this node is also behind")
+            return ChunkResponse(problem="this node is also behind")
         position = IndexPosition(request.incarnation, request.index)
         reader = open_log(snapshot, replica, table, position) if request.index else None
         part = next_part(
@@ -72,18 +72,18 @@ def make_piece(
             lambda _: next_pairs(snapshot, table, request),
         )
     except OutOfRange:
-        return PieceResponse(is_too_old=True)
+        return ChunkResponse(is_too_old=True)
     except (DataLoss, StartError) as error:
-        return PieceResponse(problem=str(error))
+        return ChunkResponse(problem=str(error))
     entries, term = part.changes or (b"", table.applied_term)
     if part.pairs is None:  # the next chunk has more entries
         if part.revision == request.index:
-            return PieceResponse(problem="the log entries are not readable yet")
+            return ChunkResponse(problem="the log entries are not readable yet")
         end = table._replace(applied_index=part.revision, applied_term=term)
-        return PieceResponse(piece=encode_head(request.index, end, 0, entries) + entries)
-    response = PieceResponse(is_last=not part.has_more, is_restoring=bool(staged))
+        return ChunkResponse(chunk=encode_head(request.index, end, 0, entries) + entries)
+    response = ChunkResponse(is_last=not part.has_more, is_restoring=bool(staged))
     head = encode_head(request.index, table, IS_LAST * response.is_last, entries)
-    response.piece = head + entries + part.pairs
+    response.chunk = head + entries + part.pairs
     if response.is_last:
         response.index, response.term = table.applied_index, table.applied_term
         response.membership = table.membership
@@ -94,26 +94,26 @@ def make_piece(
     return response
 
 
-def make_staged_piece(
-    snapshot: ReadSnapshot, table: TableState, staged: RestoreState | None, request: PieceRequest
-) -> PieceResponse:
+def make_staged_chunk(
+    snapshot: ReadSnapshot, table: TableState, staged: RestoreState | None, request: ChunkRequest
+) -> ChunkResponse:
     """Return the next chunk of a staged table."""
     if staged is None or table.applied_index != request.index:
-        return PieceResponse(problem="the table has changed since its last chunk")
+        return ChunkResponse(problem="the table has changed since its last chunk")
     table = table._replace(
         table_id=staged.table_id, key_count=staged.key_count, byte_count=staged.byte_count
     )
     pairs, has_more = next_pairs(snapshot, table, request)
     previous = request.index if request.last_key else 0
     head = encode_head(previous, table, IS_LAST * (not has_more), b"")
-    return PieceResponse(piece=head + pairs, is_last=not has_more, is_restoring=True)
+    return ChunkResponse(chunk=head + pairs, is_last=not has_more, is_restoring=True)
 
 
 def next_pairs(
-    snapshot: ReadSnapshot, table: TableState, request: PieceRequest
+    snapshot: ReadSnapshot, table: TableState, request: ChunkRequest
 ) -> tuple[bytes, bool]:
     """Return the encoded key-value pairs after the last key sent, and whether more follow."""
-    target_bytes = limits.backup_piece_bytes if request.for_backup else 0
+    target_bytes = limits.backup_chunk_bytes if request.for_backup else 0
     return chunk_after(snapshot, table, request.last_key, PAIR_FIELD, target_bytes)
 
 
@@ -124,11 +124,11 @@ def next_entries(reader: LogReader | None, log: RaftLog) -> tuple[tuple[bytes, i
     return (entries, term), last
 
 
-def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceResponse:
+def make_catalogue(snapshot: ReadSnapshot, request: ChunkRequest) -> ChunkResponse:
     """Return the whole catalogue: the members and the list of tables, without their keys."""
     groups, members = snapshot.groups(hidden=True), snapshot.members()
     if not groups:
-        return PieceResponse(problem="this node has no catalogue yet")
+        return ChunkResponse(problem="this node has no catalogue yet")
     catalogue, *tables = groups if request.reads_table_meta else map(format6.marked, groups)
     content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
         [
@@ -147,7 +147,7 @@ def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceRespon
     ):
         if record:
             content += TABLE_HEAD.pack(kind, 0, catalogue.incarnation, len(record), 0) + record
-    return PieceResponse(
+    return ChunkResponse(
         is_last=True,
         index=catalogue.applied_index,
         term=catalogue.applied_term,
@@ -188,18 +188,18 @@ def encode_head(previous: int, table: TableState, flags: int, entries: bytes) ->
     )
 
 
-def index_of(piece: bytes) -> int:
+def index_of(chunk: bytes) -> int:
     """Return the index to which a chunk brings the receiver."""
-    return int(HEAD.unpack_from(piece)[1])
+    return int(HEAD.unpack_from(chunk)[1])
 
 
-def size_without_entries(piece: bytes) -> int:
+def size_without_entries(chunk: bytes) -> int:
     """Return the size of a chunk's header and key-value pairs; 0 if it has no pairs."""
-    size = len(piece) - HEAD.unpack_from(piece)[-1] if piece else 0
+    size = len(chunk) - HEAD.unpack_from(chunk)[-1] if chunk else 0
     return size if size > HEAD.size else 0
 
 
-def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
+def encode_state(snapshot: ReadSnapshot, table: TableState, request: ChunkRequest) -> bytes:
     """Return a table's metadata, Kafka positions and last writes, in the requester's format."""
     positions = sources_of(snapshot.positions(table.group))
     state = Command(meta=meta_message(table.meta), positions=positions)

@@ -14,7 +14,7 @@ from regatta.base.waiting import Backoff
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
 from regatta.cluster.replica.replica import Replica
-from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.raft import Snapshot, decode_conf_state
 from regatta.storage import META_GROUP
 from regatta.storage._env import Environment
@@ -190,7 +190,7 @@ class Fetcher:
         failed_count, backoff = 0, Backoff(retry_s, limits.copy_retry_s_max)
         while not self._is_futile(replica):
             source = source_for(replica, self._driver.other_nodes, failed_count)
-            response = await self._next_piece(replica, source, progress, deadline_s)
+            response = await self._next_chunk(replica, source, progress, deadline_s)
             if response is not None and replica.id != META_GROUP:
                 added = await self._add(replica, response)
                 progress = added or CopyProgress()
@@ -218,7 +218,7 @@ class Fetcher:
         """Fetch the whole staged table as of *index*. Returns None if that fails."""
         progress: CopyProgress | None = CopyProgress(index, is_staged=True)
         while progress and not self._is_futile(replica):
-            response = await self._next_piece(replica, source, progress, deadline_s)
+            response = await self._next_chunk(replica, source, progress, deadline_s)
             if response is None:
                 break
             progress = await self._add(replica, response, is_staged=True)
@@ -247,19 +247,19 @@ class Fetcher:
                 )
         return CopyProgress()
 
-    async def _next_piece(
+    async def _next_chunk(
         self, replica: Replica, source: int, progress: CopyProgress, deadline_s: float | None
-    ) -> PieceResponse | None:
+    ) -> ChunkResponse | None:
         """Return the chunk after *progress*, or None if the node cannot send it in time."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout_at(deadline_s):
-                return await self._request_piece(replica, source, progress)
+                return await self._request_chunk(replica, source, progress)
         return None
 
-    async def _request_piece(
+    async def _request_chunk(
         self, replica: Replica, source: int, progress: CopyProgress
-    ) -> PieceResponse | None:
-        request = PieceRequest(
+    ) -> ChunkResponse | None:
+        request = ChunkRequest(
             group=replica.id,
             table=self._name_of(replica.id),
             index=progress.index,
@@ -270,13 +270,13 @@ class Fetcher:
             for_staged_table=progress.is_staged,
         )
         try:
-            response = PieceResponse.FromString(
+            response = ChunkResponse.FromString(
                 await self._ask(source, request.SerializeToString())
             )
             if response.is_too_old:
                 logger.info("restarting the snapshot transfer of group %d", replica.id)
                 request.index, request.last_key, request.incarnation = 0, b"", b""
-                response = PieceResponse.FromString(
+                response = ChunkResponse.FromString(
                     await self._ask(source, request.SerializeToString())
                 )
         except (OSError, TimeoutError, DecodeError) as error:
@@ -293,17 +293,17 @@ class Fetcher:
         return response
 
     async def _add(
-        self, replica: Replica, response: PieceResponse, *, is_staged: bool = False
+        self, replica: Replica, response: ChunkResponse, *, is_staged: bool = False
     ) -> CopyProgress | None:
         """Store a chunk and return the new progress, or None if the transfer must start over."""
-        code, _, payload = await self._writer.add(replica, response.piece, is_staged=is_staged)
+        code, _, payload = await self._writer.add(replica, response.chunk, is_staged=is_staged)
         if code:
             logger.warning(
                 "restarting the snapshot transfer of group %d: %s", replica.id, payload.decode()
             )
             return None
         index, copied_bytes = PROGRESS.unpack_from(payload)
-        _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(response.piece)
+        _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(response.chunk)
         last = payload[PROGRESS.size :]
         progress = CopyProgress(index, last, incarnation, copied_bytes, table_bytes, is_staged)
         self._progress[replica] = progress

@@ -13,14 +13,14 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica
 from regatta.cluster.replica.table_commands import Encode
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.snapshots.chunks import (
     index_of,
     make_catalogue,
-    make_piece,
+    make_chunk,
     size_without_entries,
 )
 
@@ -38,7 +38,7 @@ class Sender:
         # By group: the progress of a restore that blocks transfers, and when it last changed.
         self._restores: dict[int, tuple[RestoreState | None, float]] = {}
         self._stalled: dict[int, RestoreState] = {}  # by group: where its last restore stalled
-        self._making: set[asyncio.Future[PieceResponse]] = set()
+        self._making: set[asyncio.Future[ChunkResponse]] = set()
         self._is_closed = False
         self.sent_count = 0  # chunks sent
         self.failed_count = 0  # requests that did not get a chunk
@@ -49,7 +49,7 @@ class Sender:
         await asyncio.gather(*self._making, return_exceptions=True)
 
     async def respond(self, request: bytes) -> bytes:
-        """Return an encoded PieceResponse."""
+        """Return an encoded ChunkResponse."""
         is_sent = False
         try:
             respond = await self._respond(request)
@@ -61,13 +61,13 @@ class Sender:
                 self.failed_count += 1
         return respond.SerializeToString()
 
-    async def _respond(self, request: bytes) -> PieceResponse:
+    async def _respond(self, request: bytes) -> ChunkResponse:
         try:
-            return await self._continue_transfer(PieceRequest.FromString(request))
+            return await self._continue_transfer(ChunkRequest.FromString(request))
         except (DecodeError, RegattaError) as error:
-            return PieceResponse(problem=str(error))
+            return ChunkResponse(problem=str(error))
 
-    async def _continue_transfer(self, request: PieceRequest) -> PieceResponse:
+    async def _continue_transfer(self, request: ChunkRequest) -> ChunkResponse:
         """Return a chunk, and move the transfer's hold on the log to the end of the chunk."""
         if (replica := self._driver.handler.by_group.get(request.group)) is None:
             return await self.make(request)
@@ -78,17 +78,17 @@ class Sender:
         finally:
             holds.remove(applied)
             holds.remove(request.index)
-        if response.piece and not response.is_last:
-            holds.add(index_of(response.piece))
+        if response.chunk and not response.is_last:
+            holds.add(index_of(response.chunk))
         return response
 
     async def make(
-        self, request: PieceRequest, snapshot: ReadSnapshot | None = None
-    ) -> PieceResponse:
+        self, request: ChunkRequest, snapshot: ReadSnapshot | None = None
+    ) -> ChunkResponse:
         """Return a chunk of the current data or of *snapshot*, or the reason why there is none."""
         replica = self._driver.handler.by_group.get(request.group)
         if replica is None or replica.failure or self._is_closed:
-            return PieceResponse(problem="this node does not have the table")
+            return ChunkResponse(problem="this node does not have the table")
         making = asyncio.ensure_future(in_background(self._make, replica, request, snapshot))
         self._making.add(making)
         making.add_done_callback(self._making.discard)
@@ -96,7 +96,7 @@ class Sender:
         if response.is_restoring:
             self._cancel_idle_restore(replica)
         # Entries do not count, or new writes could outrun a transfer or a backup.
-        if size := size_without_entries(response.piece):
+        if size := size_without_entries(response.chunk):
             await self._pace(size)
         return response
 
@@ -118,8 +118,8 @@ class Sender:
                 applied.add_done_callback(lambda future: future.cancelled() or future.exception())
 
     def _make(
-        self, replica: Replica, request: PieceRequest, existing: ReadSnapshot | None
-    ) -> PieceResponse:
+        self, replica: Replica, request: ChunkRequest, existing: ReadSnapshot | None
+    ) -> ChunkResponse:
         """Build a chunk. Runs in a thread."""
         try:
             if existing is not None:
@@ -127,15 +127,15 @@ class Sender:
             with ReadSnapshot(self._data) as snapshot:
                 return self._read(snapshot, replica, request)
         except ResourceExhausted as error:
-            return PieceResponse(problem=str(error))
+            return ChunkResponse(problem=str(error))
 
     def _read(
-        self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest
-    ) -> PieceResponse:
+        self, snapshot: ReadSnapshot, replica: Replica, request: ChunkRequest
+    ) -> ChunkResponse:
         if request.group == META_GROUP:
             return make_catalogue(snapshot, request)
         stalled = self._stalled.get(replica.id)
-        return make_piece(snapshot, self._driver.storage.log, replica, request, stalled)
+        return make_chunk(snapshot, self._driver.storage.log, replica, request, stalled)
 
     async def _pace(self, size: int) -> None:
         """Wait so that the total rate of all transfers stays within `copy_bytes_per_second`."""

@@ -33,7 +33,7 @@ class Attack:
 
 def flood(
     connection: Connection,
-    piece: Callable[[Connection], bytes],
+    chunk: Callable[[Connection], bytes],
     *,
     reads: bool = True,
     duration_s: float = TIMEOUT_S,
@@ -42,42 +42,42 @@ def flood(
     deadline_s = time.monotonic() + duration_s
     count = 0
     with connection:
-        while time.monotonic() < deadline_s and connection.send(piece(connection), reads=reads):
+        while time.monotonic() < deadline_s and connection.send(chunk(connection), reads=reads):
             count += 1
         connection.listen(0.3)
     return f"{connection.state} after {count:,}"
 
 
 def rapid_reset(endpoint: Endpoint) -> str:
-    piece = partial(misbehaviours.reset_calls, count=100, end=False)
-    return flood(connect(endpoint), piece) + " x 100 streams"
+    chunk = partial(misbehaviours.reset_calls, count=100, end=False)
+    return flood(connect(endpoint), chunk) + " x 100 streams"
 
 
 def continuation_flood(endpoint: Endpoint) -> str:
-    piece = partial(misbehaviours.endless_headers, value_bytes=1000)
-    return flood(connect(endpoint), piece) + " frames"
+    chunk = partial(misbehaviours.endless_headers, value_bytes=1000)
+    return flood(connect(endpoint), chunk) + " frames"
 
 
 def ping_flood(endpoint: Endpoint) -> str:
-    piece = frames.frame(frames.PING, 0, bytes(8)) * 1000
-    return flood(connect(endpoint), lambda _: piece, reads=False) + " x 1,000 frames"
+    chunk = frames.frame(frames.PING, 0, bytes(8)) * 1000
+    return flood(connect(endpoint), lambda _: chunk, reads=False) + " x 1,000 frames"
 
 
 def settings_flood(endpoint: Endpoint) -> str:
-    piece = frames.initial_window(1 << 16) * 1000
-    return flood(connect(endpoint), lambda _: piece, reads=False) + " x 1,000 frames"
+    chunk = frames.initial_window(1 << 16) * 1000
+    return flood(connect(endpoint), lambda _: chunk, reads=False) + " x 1,000 frames"
 
 
 def empty_data_flood(endpoint: Endpoint) -> str:
     connection = connect(endpoint)
     connection.send(connection.call(RANGE, end=False))
-    piece = frames.frame(frames.DATA, connection.last_stream) * 100
-    return flood(connection, lambda _: piece) + " x 100 frames"
+    chunk = frames.frame(frames.DATA, connection.last_stream) * 100
+    return flood(connection, lambda _: chunk) + " x 100 frames"
 
 
 def header_bomb(endpoint: Endpoint) -> str:
-    piece = partial(misbehaviours.header_bomb, value_bytes=4000, references=4000, end=True)
-    return flood(connect(endpoint), piece) + " header lists of 16 MB"
+    chunk = partial(misbehaviours.header_bomb, value_bytes=4000, references=4000, end=True)
+    return flood(connect(endpoint), chunk) + " header lists of 16 MB"
 
 
 def too_many_streams(endpoint: Endpoint) -> str:
@@ -105,18 +105,18 @@ def zero_window(endpoint: Endpoint) -> str:
 def tiny_window_updates(endpoint: Endpoint) -> str:
     connection = connect(endpoint, 0)
     connection.send(many_calls(connection, 100, RANGE, LARGE))
-    piece = b"".join(frames.window_update(stream, 1) for stream in range(1, 200, 2))
-    outcome = flood(connection, lambda _: piece, duration_s=DURATION_S)
+    chunk = b"".join(frames.window_update(stream, 1) for stream in range(1, 200, 2))
+    outcome = flood(connection, lambda _: chunk, duration_s=DURATION_S)
     return f"{outcome} x 100 updates; {connection.data_bytes:,} bytes sent"
 
 
 def reset_large_responses(endpoint: Endpoint) -> str:
-    def piece(connection: Connection) -> bytes:
+    def chunk(connection: Connection) -> bytes:
         call = connection.call(RANGE, LARGE)
         earlier = connection.last_stream - 16
         return call + frames.reset(earlier) if earlier > 0 else call
 
-    outcome = flood(connect(endpoint, frames.WINDOW_MAX), piece, duration_s=DURATION_S)
+    outcome = flood(connect(endpoint, frames.WINDOW_MAX), chunk, duration_s=DURATION_S)
     return f"{outcome} responses of 2 MiB"
 
 

@@ -34,7 +34,7 @@ FOREVER = [(b"grpc-timeout", b"99999999H")]
 ALL = {"table": TABLE, "key": b"\0", "range_end": b"\0"}
 
 Attack = Callable[[Endpoint], None]
-Piece = Callable[[Connection], bytes]
+Chunk = Callable[[Connection], bytes]
 ATTACKS: dict[str, Attack] = {}
 
 hold = partial(misbehaviours.hold_unread, duration_s=ROUND_S)
@@ -65,11 +65,11 @@ def keep_busy(endpoint: Endpoint, path: bytes, data: bytes, count: int) -> None:
                 return
 
 
-def spread(endpoint: Endpoint, times: int, piece: Piece) -> None:
-    """Send *times* pieces on one connection, spread over a round."""
+def spread(endpoint: Endpoint, times: int, chunk: Chunk) -> None:
+    """Send *times* chunks on one connection, spread over a round."""
     with Connection(endpoint, WINDOW_MAX) as connection:
         for _ in range(times):
-            if not (connection.send(piece(connection)) and connection.listen(ROUND_S / times)):
+            if not (connection.send(chunk(connection)) and connection.listen(ROUND_S / times)):
                 return
 
 
@@ -127,15 +127,15 @@ def unread_streams(endpoint: Endpoint) -> None:
 @attack
 def header_lists(endpoint: Endpoint) -> None:
     """Refer to a large header field from each of 1,000 streams."""
-    piece = partial(misbehaviours.header_bomb, value_bytes=3900, references=16, end=False)
-    hold(endpoint, 10, lambda connection: b"".join(piece(connection) for _ in range(1000)))
+    chunk = partial(misbehaviours.header_bomb, value_bytes=3900, references=16, end=False)
+    hold(endpoint, 10, lambda connection: b"".join(chunk(connection) for _ in range(1000)))
 
 
 @attack
 def half_header_blocks(endpoint: Endpoint) -> None:
     """Send header blocks that never end."""
-    piece = partial(misbehaviours.endless_headers, value_bytes=900)
-    hold(endpoint, 50, lambda connection: b"".join(piece(connection) for _ in range(6)))
+    chunk = partial(misbehaviours.endless_headers, value_bytes=900)
+    hold(endpoint, 50, lambda connection: b"".join(chunk(connection) for _ in range(6)))
 
 
 @attack
@@ -199,8 +199,8 @@ def empty_frames(endpoint: Endpoint) -> None:
 @attack
 def deep_json(endpoint: Endpoint) -> None:
     """Send megabytes of JSON that consist of empty arrays or objects."""
-    for piece in (b"[]", b"{}"):
-        post(endpoint, "/v1/kv/range", b'{"x":[' + b",".join([piece] * 1_000_000) + b"]}", {})
+    for chunk in (b"[]", b"{}"):
+        post(endpoint, "/v1/kv/range", b'{"x":[' + b",".join([chunk] * 1_000_000) + b"]}", {})
         time.sleep(0.5)
 
 

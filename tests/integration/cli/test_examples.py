@@ -22,7 +22,7 @@ pytestmark = pytest.mark.long
 
 PAGES = ("changes.md", "command-line.md", "history.md", "importing.md", "quotas.md")
 MIGRATION = "\n## Migrate from another store\n"  # test_migrate.py runs the commands of this section
-PIECE = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
+EXAMPLE = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
 END = re.compile(r"[&|<>)]")  # ends a command in a shell line
 
 
@@ -49,7 +49,7 @@ def demo(tmp_path: Path) -> Iterator[User]:
 
 def test_manual_examples_print_output_shown(demo: User) -> None:
     texts = [(ROOT / "docs" / page).read_text().partition(MIGRATION)[0] for page in PAGES]
-    pages = [PIECE.findall(text) for text in texts]
+    pages = [EXAMPLE.findall(text) for text in texts]
     assert all(pages)
     for commands, shown in itertools.chain(*pages):
         done = demo.shell(f"set -e\n{commands}")
@@ -60,8 +60,8 @@ def test_manual_examples_print_output_shown(demo: User) -> None:
 
 
 def test_readme_example_prints_output_shown(user: User) -> None:
-    pieces = PIECE.findall((ROOT / "README.md").read_text())
-    ((commands, shown),) = [piece for piece in pieces if "regatta put" in piece[0]]
+    chunks = EXAMPLE.findall((ROOT / "README.md").read_text())
+    ((commands, shown),) = [chunk for chunk in chunks if "regatta put" in chunk[0]]
     code, seen = user.see_shell(commands)
     notice = "regatta: watching users, with all changes after revision 1\n"  # on standard error
     assert (code, seen.replace(notice, "")) == (SUCCESS, shown)

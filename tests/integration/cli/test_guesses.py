@@ -237,10 +237,10 @@ HOSTILE = [
 
 def hostile_pairs(chance: Random) -> Pairs:
     """Return pairs built from few distinct fragments, so that all rows may share a fragment."""
-    pieces = chance.sample(HOSTILE, chance.randint(1, 5))
+    chunks = chance.sample(HOSTILE, chance.randint(1, 5))
 
     def cell(least: int) -> str:
-        return "".join(chance.choices(pieces, k=chance.randint(least, 3)))
+        return "".join(chance.choices(chunks, k=chance.randint(least, 3)))
 
     return [(cell(1), cell(0)) for _ in range(chance.randint(1, 4))]
 

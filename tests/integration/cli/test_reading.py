@@ -198,7 +198,7 @@ def test_arbitrary_strings_round_trip(
     assert read(text.encode(), step=step) == expected
 
 
-PIECES = [
+CHUNKS = [
     *'{}[]",:;\t\n\\ \r',
     '"key"',
     '"value"',
@@ -211,10 +211,10 @@ PIECES = [
 ]
 
 
-@given(some.lists(some.sampled_from(PIECES)), some.integers(0, 9))
-def test_arbitrary_text_is_read_or_rejected(pieces: list[str], step: int) -> None:
+@given(some.lists(some.sampled_from(CHUNKS)), some.integers(0, 9))
+def test_arbitrary_text_is_read_or_rejected(chunks: list[str], step: int) -> None:
     with suppress(ValueError):
-        read("".join(pieces).encode(), step=step)
+        read("".join(chunks).encode(), step=step)
 
 
 @given(some.binary())

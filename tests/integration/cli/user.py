@@ -87,8 +87,8 @@ class User:
                 os.write(terminal, typed.encode())
                 seen = b""
                 with suppress(OSError):  # reading a closed terminal raises EIO
-                    while piece := os.read(terminal, 1 << 16):
-                        seen += piece
+                    while chunk := os.read(terminal, 1 << 16):
+                        seen += chunk
                 code = process.wait(TIMEOUT_S)
             finally:
                 process.kill()

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from regatta.pb.peer_pb2 import PieceRequest
+from regatta.pb.peer_pb2 import ChunkRequest
 from regatta.pb.regatta_pb2 import PutRequest, ResetRequest, ResetResponse
 from regatta.tables.snapshots.sender import Sender
 from testing.daemon import KV, unary
@@ -47,5 +47,5 @@ def test_metrics_count_members_snapshots_and_failed_connections(tmp_path: Path) 
 def test_failed_snapshot_chunk_request_is_counted() -> None:
     nothing: Any = SimpleNamespace(handler=SimpleNamespace(by_group={}))
     sender = Sender(nothing, nothing, nothing)
-    asyncio.run(sender.respond(PieceRequest(group=10001).SerializeToString()))
+    asyncio.run(sender.respond(ChunkRequest(group=10001).SerializeToString()))
     assert (sender.sent_count, sender.failed_count) == (0, 1)

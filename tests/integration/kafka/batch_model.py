@@ -52,10 +52,10 @@ def command_of(batch: TopicBatch) -> Command:
     return Command.FromString(batch.command)
 
 
-def operations(piece: Command) -> list[tuple[bytes, bytes | None]]:
+def operations(part: Command) -> list[tuple[bytes, bytes | None]]:
     """Return a partition's puts, and its deletes as pairs with None, in order."""
     found: list[tuple[bytes, bytes | None]] = []
-    for run in piece.sequence:
+    for run in part.sequence:
         assert run.type in (Command.PUT_BATCH, Command.DELETE_BATCH)
         is_put = run.type == Command.PUT_BATCH
         found += [(pair.key, pair.value if is_put else None) for pair in run.batch]
@@ -84,7 +84,7 @@ class Model:
     ttls_ms: dict[Place, int]  # 0 for none
     stored_ttls_ms: dict[Place, int]
     now_ms: int = 0
-    pieces: dict[str, dict[int, Command]] = field(default_factory=dict)
+    parts: dict[str, dict[int, Command]] = field(default_factory=dict)
     skips: list[tuple[str, int, int, str]] = field(default_factory=list)
     events: list[Message] = field(default_factory=list)
 
@@ -99,20 +99,20 @@ class Model:
 
     def add(self, message: Message, place: Place, topic_id: bytes) -> None:
         (topic, partition), offset = place, message.offset()
-        pieces = self.pieces.setdefault(topic, {})
-        if partition not in pieces:
-            pieces[partition] = Command(type=Command.SEQUENCE)
-            source = pieces[partition].source
+        parts = self.parts.setdefault(topic, {})
+        if partition not in parts:
+            parts[partition] = Command(type=Command.SEQUENCE)
+            source = parts[partition].source
             source.topic, source.partition, source.topic_id = topic, partition, topic_id
             source.previous, source.ttl_ms = self.stored[place], self.stored_ttls_ms[place]
-        piece = pieces[partition]
-        piece.source.next = self.next[place] = self.stored[place] = offset + 1
-        piece.source.ClearField("leader_epoch")
+        part = parts[partition]
+        part.source.next = self.next[place] = self.stored[place] = offset + 1
+        part.source.ClearField("leader_epoch")
         if (epoch := message.leader_epoch()) is not None:
-            piece.source.leader_epoch = epoch
+            part.source.leader_epoch = epoch
         key, value = message.key(), message.value()
         if (reason := reason_of(key, value)) is not None:
-            piece.source.skipped += 1
+            part.source.skipped += 1
             self.skips.append((topic, partition, offset, reason))
             return
         ends = value is not None and self.ttls_ms[place] and message.timestamp()[1] >= 0
@@ -122,15 +122,15 @@ class Model:
         if 0 < deadline_ms <= self.now_ms:
             value, deadline_ms = None, 0
         kind = Command.DELETE_BATCH if value is None else Command.PUT_BATCH
-        if not piece.sequence or piece.sequence[-1].type != kind:
-            piece.sequence.add(type=kind)
+        if not part.sequence or part.sequence[-1].type != kind:
+            part.sequence.add(type=kind)
         pair = KeyValue(key=key, value=value or b"", deadline_ms=deadline_ms)
-        piece.sequence[-1].batch.append(pair)
+        part.sequence[-1].batch.append(pair)
 
     def commands(self) -> dict[str, Command]:
         return {
-            topic: Command(table=topic.encode(), type=Command.SEQUENCE, sequence=pieces.values())
-            for topic, pieces in self.pieces.items()
+            topic: Command(table=topic.encode(), type=Command.SEQUENCE, sequence=parts.values())
+            for topic, parts in self.parts.items()
         }
 
 

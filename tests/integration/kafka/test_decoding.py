@@ -30,7 +30,7 @@ from hypothesis import given, strategies as st
 
 from regatta.base.errors import StartError
 from regatta.kafka import decoder as decoder_module
-from regatta.kafka.decoder import Decoder, Piece
+from regatta.kafka.decoder import DecodedPart, Decoder
 from regatta.kafka.decoding import scalars
 from regatta.kafka.decoding.avro_format import avro_reader
 from regatta.kafka.decoding.errors import Unreadable
@@ -463,18 +463,18 @@ def decoder(registry: StandInRegistry) -> Iterator[Decoder]:
     found.close()
 
 
-def pieces(decoder: Decoder, make: Callable[[], list[Message]]) -> list[Piece]:
+def parts(decoder: Decoder, make: Callable[[], list[Message]]) -> list[DecodedPart]:
     """Decode records, and repeat that while the registry has not responded."""
 
-    def attempt() -> list[Piece] | None:
-        found = list(decoder.pieces("t", make()))
-        return None if any(piece.cause == "registry" for piece in found) else found
+    def attempt() -> list[DecodedPart] | None:
+        found = list(decoder.parts("t", make()))
+        return None if any(part.cause == "registry" for part in found) else found
 
     return wait_until(attempt)
 
 
-def values(found: list[Piece]) -> list[bytes | None]:
-    return [one.value() for piece in found for one in piece.messages]
+def values(found: list[DecodedPart]) -> list[bytes | None]:
+    return [one.value() for part in found for one in part.messages]
 
 
 @pytest.mark.long
@@ -482,16 +482,16 @@ def test_last_header_names_the_schema(registry: StandInRegistry, decoder: Decode
     data = avro_writer(registry, "int")(0)[5:]
     passed_on = "__value_schema_id", b"\1" + UUID(int=2).bytes
     headers = [passed_on, ("other", None), ("__value_schema_id", b"\1" + UUID(int=1).bytes)]
-    assert values(pieces(decoder, lambda: records(data, headers=headers))) == [b"0"]
+    assert values(parts(decoder, lambda: records(data, headers=headers))) == [b"0"]
 
 
 @pytest.mark.long
-def test_records_that_grow_are_split_into_pieces(
+def test_records_that_grow_are_split_into_parts(
     registry: StandInRegistry, decoder: Decoder
 ) -> None:
     data = avro_writer(registry, {"type": "array", "items": "null"})([None] * 100_000)
-    found = pieces(decoder, lambda: records(*[data] * 10))
-    assert [len(piece.messages) for piece in found] == [3, 3, 3, 1]
+    found = parts(decoder, lambda: records(*[data] * 10))
+    assert [len(part.messages) for part in found] == [3, 3, 3, 1]
 
 
 @pytest.mark.long
@@ -500,9 +500,9 @@ def test_record_that_exhausts_the_parser_is_skipped(
 ) -> None:
     good = avro_writer(registry, avro_record("Link", next=["null", "Link"]))({"next": None})
     deep = good[:5] + b"\2" * 500_000 + b"\0"
-    found = pieces(decoder, lambda: records(good, deep, good))
+    found = parts(decoder, lambda: records(good, deep, good))
     assert values(found) == [b'{"next":null}', None, b'{"next":null}']
-    assert [place for piece in found for place in piece.skips] == [(0, 1)]
+    assert [place for part in found for place in part.skips] == [(0, 1)]
 
 
 @pytest.mark.long
@@ -510,15 +510,15 @@ def test_killed_process_is_replaced_and_skips_nothing(
     registry: StandInRegistry, decoder: Decoder
 ) -> None:
     data = avro_writer(registry, "int")(1)
-    pieces(decoder, lambda: records(data))
+    parts(decoder, lambda: records(data))
     os.kill(decoder._process.pid, signal.SIGKILL)
-    [piece] = decoder.pieces("t", records(data))
-    assert (piece.messages, piece.cause, piece.problem) == (
+    [part] = decoder.parts("t", records(data))
+    assert (part.messages, part.cause, part.problem) == (
         [],
         "decoder",
         "the decoding process died (signal 9)",
     )
-    assert values(pieces(decoder, lambda: records(data))) == [b"1"]
+    assert values(parts(decoder, lambda: records(data))) == [b"1"]
 
 
 @pytest.mark.long
@@ -574,7 +574,7 @@ def test_hint_for_json_schema_without_registry() -> None:
 def test_foreign_framing_is_named(value: bytes, headers: Any, remedy: str) -> None:
     record = Message("t", 0, 0, b"1", value, headers=headers)
     assert remedy in framing_hint(settings("avro"), record, has_registry=True)
-    assert remedy in obstacle_at(Piece([], {}, record, "record", "no schema")).text
+    assert remedy in obstacle_at(DecodedPart([], {}, record, "record", "no schema")).text
 
 
 @pytest.mark.parametrize(

@@ -136,9 +136,9 @@ def test_rows_come_from_the_table_or_from_the_same_request(size):
     try:
         for first in range(0, len(messages), 70):
             some = messages[first : first + 70]
-            for piece in decoder.pieces("t", some, previous):
-                assert piece.end is None
-                table.update({one.key(): one.value() for one in piece.messages})
+            for part in decoder.parts("t", some, previous):
+                assert part.end is None
+                table.update({one.key(): one.value() for one in part.messages})
     finally:
         decoder.close()
     assert {key: row for key, row in table.items() if row} == expected

@@ -31,7 +31,7 @@ from tests.integration.kafka.mock_cluster import MockCluster, partition_count
 from tests.unit.storage.storage import GROUP, Applier, running
 
 # The encoder estimates a batch's size with the maximum width of each length and number.
-PIECE_SLACK_BYTES, RUN_SLACK_BYTES = 77, 10
+PART_SLACK_BYTES, RUN_SLACK_BYTES = 77, 10
 
 
 def only_batch(polled: Polled) -> Command:
@@ -118,14 +118,12 @@ def test_poll_yields_one_command_per_topic(messages, assignment, now_ms):
 
 def check_counts(batch: TopicBatch) -> None:
     """Assert that a batch's counts match the contents of its command."""
-    pieces = command_of(batch).sequence
-    assert batch.record_count == sum(len(operations(piece)) for piece in pieces)
-    assert batch.skipped_count == sum(piece.source.skipped for piece in pieces)
-    pairs = [pair for piece in pieces for run in piece.sequence for pair in run.batch]
+    parts = command_of(batch).sequence
+    assert batch.record_count == sum(len(operations(part)) for part in parts)
+    assert batch.skipped_count == sum(part.source.skipped for part in parts)
+    pairs = [pair for part in parts for run in part.sequence for pair in run.batch]
     assert batch.has_deadlines == any(pair.deadline_ms for pair in pairs)
-    assert batch.partitions == tuple(
-        (piece.source.partition, piece.source.next) for piece in pieces
-    )
+    assert batch.partitions == tuple((part.source.partition, part.source.next) for part in parts)
 
 
 @given(polls, assignments(), st.integers(0, 2000))
@@ -138,27 +136,27 @@ def test_batches_are_split_at_size_limit(messages, assignment, bytes_max):
         check_counts(batch)
         is_single = batch.record_count + batch.skipped_count == 1
         assert len(batch.command) <= bytes_max or is_single
-        for piece in command_of(batch).sequence:
-            join(found.setdefault(batch.topic, {}), piece)
-    assert found == model.pieces
+        for part in command_of(batch).sequence:
+            join(found.setdefault(batch.topic, {}), part)
+    assert found == model.parts
     for batch, later in zip(polled.batches, polled.batches[1:], strict=False):
         if batch.topic == later.topic:
             assert len(batch.command) + slack_bytes(batch) + first_bytes(later) > bytes_max
     check_aside(polled, model, assignment)
 
 
-def join(pieces: dict[int, Command], piece: Command) -> None:
+def join(parts: dict[int, Command], part: Command) -> None:
     """Append a partition's command to that of the previous batch, checking they are contiguous."""
-    before = pieces.setdefault(piece.source.partition, piece)
-    if before is piece:
+    before = parts.setdefault(part.source.partition, part)
+    if before is part:
         return
-    assert piece.source.previous == before.source.next
-    before.source.next = piece.source.next
-    before.source.skipped += piece.source.skipped
+    assert part.source.previous == before.source.next
+    before.source.next = part.source.next
+    before.source.skipped += part.source.skipped
     before.source.ClearField("leader_epoch")
-    if piece.source.HasField("leader_epoch"):
-        before.source.leader_epoch = piece.source.leader_epoch
-    for run in piece.sequence:
+    if part.source.HasField("leader_epoch"):
+        before.source.leader_epoch = part.source.leader_epoch
+    for run in part.sequence:
         if before.sequence and before.sequence[-1].type == run.type:
             before.sequence[-1].batch.extend(run.batch)
         else:
@@ -166,17 +164,17 @@ def join(pieces: dict[int, Command], piece: Command) -> None:
 
 
 def first_bytes(batch: TopicBatch) -> int:
-    """Return the maximum size of a batch's first record, including its own Piece and run."""
-    piece = command_of(batch).sequence[0]
-    pair_bytes = sum(pair.ByteSize() for run in piece.sequence[:1] for pair in run.batch[:1])
-    return pair_bytes + piece.source.ByteSize() + PIECE_SLACK_BYTES + RUN_SLACK_BYTES
+    """Return the maximum size of a batch's first record, including its own Part and run."""
+    part = command_of(batch).sequence[0]
+    pair_bytes = sum(pair.ByteSize() for run in part.sequence[:1] for pair in run.batch[:1])
+    return pair_bytes + part.source.ByteSize() + PART_SLACK_BYTES + RUN_SLACK_BYTES
 
 
 def slack_bytes(batch: TopicBatch) -> int:
     """Return by how much the encoder may overestimate a batch's size."""
-    pieces = command_of(batch).sequence
-    run_count = sum(len(piece.sequence) for piece in pieces)
-    return PIECE_SLACK_BYTES * len(pieces) + RUN_SLACK_BYTES * run_count
+    parts = command_of(batch).sequence
+    run_count = sum(len(part.sequence) for part in parts)
+    return PART_SLACK_BYTES * len(parts) + RUN_SLACK_BYTES * run_count
 
 
 @given(st.lists(polls, max_size=4), assignments(), st.sampled_from([100, 1000, UNBOUNDED]))
@@ -186,14 +184,14 @@ def test_each_poll_continues_where_previous_one_ended(several, assignment, bytes
     model = model_of(assignment)
     for messages in several:
         for batch in encode(messages, cursors, bytes_max).batches:
-            for piece in command_of(batch).sequence:
-                place = piece.source.topic, piece.source.partition
-                assert piece.source.previous == stored[place]
-                stored[place] = piece.source.next
-                tables.setdefault(batch.topic, {}).update(operations(piece))
+            for part in command_of(batch).sequence:
+                place = part.source.topic, part.source.partition
+                assert part.source.previous == stored[place]
+                stored[place] = part.source.next
+                tables.setdefault(batch.topic, {}).update(operations(part))
         model.poll(messages, ids_of(assignment))
     assert stored == model.stored
-    assert set(tables) == set(model.pieces)
+    assert set(tables) == set(model.parts)
 
 
 # Specific cases.
@@ -203,25 +201,25 @@ def test_huge_timestamp_is_clamped():
     cursor = Cursor("orders", 0, 0)
     cursor.ttl_ms = 1000
     message = record(b"a", time_ms=2**63 - 1)
-    (piece,) = only_batch(encode([message], cursors_of(cursor), UNBOUNDED)).sequence
-    assert piece.sequence[0].batch[0].deadline_ms == 2**62 + 1000
+    (part,) = only_batch(encode([message], cursors_of(cursor), UNBOUNDED)).sequence
+    assert part.sequence[0].batch[0].deadline_ms == 2**62 + 1000
 
 
 def test_superseded_record_only_advances_position():
     messages = [record(b"a", offset=0), record(b"b", offset=1), record(b"c", None, 2)]
     cursors = cursors_of(Cursor("orders", 0, 0))
     polled = encode(messages, cursors, UNBOUNDED, superseded={(0, 0), (0, 2), (1, 1)})
-    (piece,) = only_batch(polled).sequence
-    assert operations(piece) == [(b"b", b"value")]
-    assert (piece.source.next, piece.source.skipped, polled.skips) == (3, 0, [])
+    (part,) = only_batch(polled).sequence
+    assert operations(part) == [(b"b", b"value")]
+    assert (part.source.next, part.source.skipped, polled.skips) == (3, 0, [])
     assert polled.batches[0].superseded_count == 2
 
 
 def test_null_value_deletes_and_empty_value_is_stored():
     messages = [record(b"a", None, 0), record(b"b", b"", 1), record(b"a", b"", 2)]
-    (piece,) = only_batch(encode(messages, cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)).sequence
-    assert operations(piece) == [(b"a", None), (b"b", b""), (b"a", b"")]
-    assert [run.type for run in piece.sequence] == [Command.DELETE_BATCH, Command.PUT_BATCH]
+    (part,) = only_batch(encode(messages, cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)).sequence
+    assert operations(part) == [(b"a", None), (b"b", b""), (b"a", b"")]
+    assert [run.type for run in part.sequence] == [Command.DELETE_BATCH, Command.PUT_BATCH]
 
 
 @pytest.mark.parametrize("key_bytes", [1, limits.key_bytes_max])
@@ -229,8 +227,8 @@ def test_null_value_deletes_and_empty_value_is_stored():
 def test_records_at_size_limits_are_stored(key_bytes, value_bytes):
     pair = bytes(key_bytes), bytes(value_bytes)
     polled = encode([record(*pair)], cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)
-    (piece,) = only_batch(polled).sequence
-    assert operations(piece) == [pair]
+    (part,) = only_batch(polled).sequence
+    assert operations(part) == [pair]
     assert polled.skips == []
 
 
@@ -250,9 +248,9 @@ def test_unstorable_record_is_skipped_and_advances_position(key, value, reason):
     cursor = Cursor("orders", 5, 7)
     polled = encode([record(key, value, 9, 5)], cursors_of(cursor), UNBOUNDED)
     (batch,) = polled.batches
-    (piece,) = command_of(batch).sequence
-    assert not piece.sequence
-    assert (piece.source.previous, piece.source.next, piece.source.skipped) == (7, 10, 1)
+    (part,) = command_of(batch).sequence
+    assert not part.sequence
+    assert (part.source.previous, part.source.next, part.source.skipped) == (7, 10, 1)
     assert (batch.record_count, batch.skipped_count, batch.partitions) == (0, 1, ((5, 10),))
     (skip,) = polled.skips
     assert (skip.topic, skip.partition, skip.offset, skip.reason) == ("orders", 5, 9, reason)
@@ -261,8 +259,8 @@ def test_unstorable_record_is_skipped_and_advances_position(key, value, reason):
 
 def test_skipped_records_do_not_split_run():
     messages = [record(b"a", b"1", 0), record(None, b"", 1), record(b"b", b"2", 2)]
-    (piece,) = only_batch(encode(messages, cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)).sequence
-    assert len(piece.sequence) == 1
+    (part,) = only_batch(encode(messages, cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)).sequence
+    assert len(part.sequence) == 1
 
 
 def test_records_from_stale_fetch_are_ignored():
@@ -296,24 +294,24 @@ def test_next_poll_starts_at_moved_cursor():
     messages = [record(b"a", b"1", offset) for offset in range(10)]
     encode(messages, cursors_of(cursor), UNBOUNDED)
     cursor.position, cursor.previous, cursor.topic_id = 2, 99, b"another"
-    (piece,) = only_batch(encode(messages, cursors_of(cursor), UNBOUNDED)).sequence
-    assert (piece.source.previous, piece.source.next) == (99, 10)
-    assert operations(piece) == [(b"a", b"1")] * 8
+    (part,) = only_batch(encode(messages, cursors_of(cursor), UNBOUNDED)).sequence
+    assert (part.source.previous, part.source.next) == (99, 10)
+    assert operations(part) == [(b"a", b"1")] * 8
     assert (cursor.position, cursor.previous) == (10, 10)
-    assert piece.source.topic_id == b"another"
+    assert part.source.topic_id == b"another"
 
 
 def test_source_has_last_leader_epoch_and_completeness_time():
     cursor = Cursor("orders", 0, 5)
     cursor.complete_ms = 1_700_000_000_000
     messages = [record(b"a", offset=5, leader_epoch=3), record(b"b", offset=6, leader_epoch=0)]
-    (piece,) = only_batch(encode(messages, cursors_of(cursor), UNBOUNDED)).sequence
-    assert piece.source.HasField("leader_epoch")
-    assert (piece.source.leader_epoch, piece.source.complete_ms) == (0, 1_700_000_000_000)
+    (part,) = only_batch(encode(messages, cursors_of(cursor), UNBOUNDED)).sequence
+    assert part.source.HasField("leader_epoch")
+    assert (part.source.leader_epoch, part.source.complete_ms) == (0, 1_700_000_000_000)
     assert cursor.leader_epoch == 0
     later = [record(b"a", offset=7, leader_epoch=4)]
-    (piece,) = only_batch(encode(later, cursors_of(cursor), UNBOUNDED, False)).sequence
-    assert not piece.source.HasField("leader_epoch")  # not all nodes support epochs
+    (part,) = only_batch(encode(later, cursors_of(cursor), UNBOUNDED, False)).sequence
+    assert not part.source.HasField("leader_epoch")  # not all nodes support epochs
     assert cursor.leader_epoch == 4
 
 
@@ -361,8 +359,8 @@ def test_encode_is_safe_when_another_thread_clears_list():
         for _ in range(30):
             messages += [record(b"key", b"v" * (1 << 20), offset) for offset in range(20)]
             for batch in encode(messages, cursors_of(Cursor("orders", 0)), UNBOUNDED).batches:
-                (piece,) = command_of(batch).sequence
-                assert set(operations(piece)) == {(b"key", b"v" * (1 << 20))}
+                (part,) = command_of(batch).sequence
+                assert set(operations(part)) == {(b"key", b"v" * (1 << 20))}
     finally:
         stop.set()
         thread.join()
@@ -375,7 +373,7 @@ def test_encode_is_safe_when_another_thread_clears_list():
 @given(st.lists(polls, max_size=4), st.sampled_from([100, 1000, UNBOUNDED]))
 def test_state_machine_applies_each_batch_once(several, bytes_max):
     assignment = [
-        Cursor(topic, part) for topic in ("orders", "invoices.eu") for part in (0, 1, 300)
+        Cursor(topic, partition) for topic in ("orders", "invoices.eu") for partition in (0, 1, 300)
     ]
     cursors, model, table = cursors_of(*assignment), model_of(assignment), {}
     counts = dict.fromkeys(model.next, (0, 0))
@@ -385,12 +383,12 @@ def test_state_machine_applies_each_batch_once(several, bytes_max):
             for batch in encode(messages, cursors, bytes_max).batches:
                 assert applier.apply(batch.command)[0][0] == Code.OK
                 assert applier.apply(batch.command)[0][0] == Code.ABORTED
-                for piece in command_of(batch).sequence:
-                    put_all(table, operations(piece))
-                    place = piece.source.topic, piece.source.partition
+                for part in command_of(batch).sequence:
+                    put_all(table, operations(part))
+                    place = part.source.topic, part.source.partition
                     applied, skipped = counts[place]
-                    applied += len(operations(piece))
-                    counts[place] = applied, skipped + piece.source.skipped
+                    applied += len(operations(part))
+                    counts[place] = applied, skipped + part.source.skipped
             model.poll(messages, ids_of(assignment))
         assert applier.pairs() == table
         found = ReadSnapshot(machine.environment).positions(GROUP)
@@ -430,7 +428,7 @@ def test_consumed_records_are_encoded():
     )
     consumer.subscribe(["orders"])
     assignment = [Cursor("orders", partition) for partition in range(partition_count)]
-    ended, pieces = set(), {cursor.partition: [] for cursor in assignment}
+    ended, parts = set(), {cursor.partition: [] for cursor in assignment}
     skips = 0
 
     def poll() -> bool:
@@ -442,13 +440,13 @@ def test_consumed_records_are_encoded():
             ended.add(one.partition())
         for batch in polled.batches:
             assert len(batch.command) <= 100_000
-            for piece in command_of(batch).sequence:
-                pieces[piece.source.partition] += operations(piece)
+            for part in command_of(batch).sequence:
+                parts[part.source.partition] += operations(part)
         return len(ended) == partition_count
 
     wait_until(poll, "the ends of all partitions")
     consumer.close()
-    for partition, found in pieces.items():
+    for partition, found in parts.items():
         sent = pairs[partition::partition_count]
         assert found == [pair for pair in sent if reason_of(*pair) is None]
     assert skips == sum(reason_of(*pair) is not None for pair in pairs)

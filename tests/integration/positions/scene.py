@@ -22,9 +22,9 @@ SMALL_MAX = 16  # changed keys; a larger replacement swaps the table
 LIMITS = {
     # The table takes many chunks, and a node sends few of them ahead.
     "page_bytes_max": CHUNK_BYTES,
-    "backup_piece_bytes": CHUNK_BYTES,
-    "follower_piece_bytes": CHUNK_BYTES,
-    "backup_pieces_together": 1,
+    "backup_chunk_bytes": CHUNK_BYTES,
+    "follower_chunk_bytes": CHUNK_BYTES,
+    "backup_chunks_together": 1,
     "socket_unsent_bytes_max": 16 * KIB,
     "connection_stalled_bytes_max": CHUNK_BYTES,
     "connection_unsent_bytes_max": 2 * CHUNK_BYTES,

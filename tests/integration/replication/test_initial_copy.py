@@ -50,7 +50,7 @@ def writing(client: Client) -> Iterator[None]:
         writer.join()
 
 
-def pieces_sent(core: Daemon) -> float:
+def chunks_sent(core: Daemon) -> float:
     """Return how many chunks of initial copies a node has sent."""
     line = 'grpc_server_msg_sent_total{grpc_method="Copy"'
     found = [one for one in fetch(core, "/metrics").text.splitlines() if one.startswith(line)]
@@ -66,18 +66,18 @@ def test_initial_copy_resumes_after_kill_and_is_unreadable_until_complete(site: 
     fill(there, 64 << 10)
     with writing(there):
         follower.start()
-        wait_until(lambda: pieces_sent(core) > 0, "the first chunk")
+        wait_until(lambda: chunks_sent(core) > 0, "the first chunk")
         with pytest.raises(Unavailable, match="being copied from the leader cluster"):
             here.table("table").get("0000")
         assert "still to be copied from the leader: 1" in fetch(follower, "/readyz").text
         wait_until(lambda: data_bytes(follower) > 20 << 20, "half of the table")
         follower.kill_9()
-        before = pieces_sent(core)
+        before = chunks_sent(core)
         follower.flags = site.following(core)
         follower.start()
         wait_until(lambda: fetch(follower, "/readyz").status == 200, "the end of the copy")
     wait_until_equal(there, here, "table")
-    assert pieces_sent(core) - before < 32, "the copy restarted: the table has about 38 chunks"
+    assert chunks_sent(core) - before < 32, "the copy restarted: the table has about 38 chunks"
 
 
 def test_follower_copies_only_differences_after_long_absence(site: Site) -> None:
@@ -118,7 +118,7 @@ def test_changes_take_priority_over_rate_limited_copy(site: Site) -> None:
     fill(there, 8 << 10)
     begun_s = time.monotonic()
     follower.start()
-    wait_until(lambda: pieces_sent(core) > 1, "the copy")
+    wait_until(lambda: chunks_sent(core) > 1, "the copy")
     here.table("small").put("key", "2")
     wait_until_equal(there, here, "table")
     assert time.monotonic() - begun_s > 3.5

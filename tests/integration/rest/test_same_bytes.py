@@ -267,9 +267,9 @@ def test_guards_and_limits_apply_to_both(tmp_path: Path, kind: type) -> None:
     run(tmp_path, kind, test)
 
 
-def mutated(data: bytes, pieces: list[bytes], chance: random.Random, begin: int = 0) -> bytes:
+def mutated(data: bytes, chunks: list[bytes], chance: random.Random, begin: int = 0) -> bytes:
     at = chance.randint(begin, len(data))
-    return data[:at] + chance.choice([b"", *pieces]) + data[at + chance.choice((0, 0, 1, 2)) :]
+    return data[:at] + chance.choice([b"", *chunks]) + data[at + chance.choice((0, 0, 1, 2)) :]
 
 
 @pytest.mark.parametrize("seed", range(5))

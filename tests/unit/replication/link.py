@@ -47,7 +47,7 @@ class Link:
                 await responses.aclose()
 
     def chunks(self, request):
-        return TableSender(self.leader, self._offers, request, Clearance.ALL).pieces()
+        return TableSender(self.leader, self._offers, request, Clearance.ALL).chunks()
 
     def copier(self, delay_s=0):
         """Return a function that makes one attempt at a copy, as a follower's node does."""

@@ -7,7 +7,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.cluster.replica.retention import LogBounds
-from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.replication.throttle import Throttle
 from regatta.tables.snapshots.chunks import index_of
 from testing.waiting import wait_until_async
@@ -20,8 +20,8 @@ SHORT_LOG = LogBounds(kept_bytes=1, entries_min=2, entries_kept=1)
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch):
     monkeypatch.setattr(limits, "checkpoint_interval_s", 0.01)
-    monkeypatch.setattr(limits, "follower_piece_bytes", 1000)
-    monkeypatch.setattr(limits, "backup_piece_bytes", 1000)
+    monkeypatch.setattr(limits, "follower_chunk_bytes", 1000)
+    monkeypatch.setattr(limits, "backup_chunk_bytes", 1000)
 
 
 async def outrun_log(engine):
@@ -48,13 +48,13 @@ def test_snapshot_transfer_keeps_its_entries(tmp_path):
             with engine.snapshot() as snapshot:
                 table = snapshot.find(TABLE)
             # Only the chunks of a backup have a size that a test can lower.
-            request = PieceRequest(group=table.group, table=TABLE, for_backup=True)
+            request = ChunkRequest(group=table.group, table=TABLE, for_backup=True)
             for last_key in (b"0", b"1", b"z", None):
-                response = PieceResponse.FromString(
+                response = ChunkResponse.FromString(
                     await engine.peers.respond(request.SerializeToString())
                 )
-                assert (bool(response.piece), response.is_last) == (True, last_key is None)
-                request.index, request.incarnation = index_of(response.piece), table.incarnation
+                assert (bool(response.chunk), response.is_last) == (True, last_key is None)
+                request.index, request.incarnation = index_of(response.chunk), table.incarnation
                 request.last_key = last_key or b""
                 await outrun_log(engine)
 

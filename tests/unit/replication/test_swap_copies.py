@@ -26,7 +26,7 @@ AFTER_LEASES = b"\xff" * 9
 def small_limits(monkeypatch):
     monkeypatch.setattr(limits, "replacement_changes_max", 10)
     monkeypatch.setattr(limits, "txn_compare_pairs_max", 10)
-    monkeypatch.setattr(limits, "follower_piece_bytes", 400)
+    monkeypatch.setattr(limits, "follower_chunk_bytes", 400)
     monkeypatch.setattr(limits, "slice_pairs_max", 2)
 
 

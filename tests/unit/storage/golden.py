@@ -460,7 +460,7 @@ def data_lines(path: Path) -> list[str]:
         apply(machine, GROUP + 9, {"close a hidden table": close}, lines)
         apply(machine, GROUP + 10, undeleted_log(), lines)
         apply(machine, META_GROUP, role_log(len(catalogue_log()) + 1), lines)
-        machine.add_piece(GROUP, encode_head(0, table, 0, b""))
+        machine.add_chunk(GROUP, encode_head(0, table, 0, b""))
         settle(machine)
         compress(machine, lines)
     return lines + record_lines("data", path, ("data", "meta", "history"))

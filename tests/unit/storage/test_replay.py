@@ -27,7 +27,7 @@ from tests.unit.storage.storage import (
 LAST = b"z"  # sorts after all other keys, so that a full copy always ends there
 
 
-def piece(
+def chunk(
     applier: Applier,
     entries: list[tuple[int, bytes, bytes]],
     to: bytes,
@@ -61,14 +61,14 @@ def replay(path: Path, history: list[Command], copied_at: int, split: bytes = LA
         applier, copied = Applier(machine), Applier(target)
         applier.apply(put(LAST), *history[:copied_at])
         first = applier.next_index
-        add(target, piece(applier, [], split))
+        add(target, chunk(applier, [], split))
         (there,) = copies(target.environment)
         applier.apply(*history[copied_at:])
         entries = [
             (index, command.SerializeToString(), read_outcome(machine.environment, GROUP, index))
             for index, command in enumerate(history[copied_at:], first)
         ]
-        add(target, piece(applier, entries, LAST, first - 1, there.last))
+        add(target, chunk(applier, entries, LAST, first - 1, there.last))
         positions = ReadSnapshot(machine.environment).positions(GROUP)
         state = Command(positions=sources_of(positions)).SerializeToString()
         target.install(GROUP, applier.next_index - 1, 1, b"members", state)
@@ -81,7 +81,7 @@ def replay(path: Path, history: list[Command], copied_at: int, split: bytes = LA
 
 
 def add(target: StateMachine, content: bytes) -> None:
-    target.add_piece(GROUP, content)
+    target.add_chunk(GROUP, content)
     settle(target)
     ((code, _, text),) = target.take_results()
     assert not code, text

@@ -202,7 +202,7 @@ def test_backup_equals_table_at_end_of_backup(
         for command in history[:copied_at]:
             applier.apply(command)
         first = [kv for kv in applier.key_values() if kv.key <= last]
-        records, key = records_of(b"table", piece_with(b"", first), b"")
+        records, key = records_of(b"table", chunk_with(b"", first), b"")
         assert key == (first[-1].key if first else b"")
         entries = b""
         for command in history[copied_at:]:
@@ -214,11 +214,11 @@ def test_backup_equals_table_at_end_of_backup(
             )
             entries += ENTRY_HEAD.pack(index, len(encoded), len(marks)) + encoded + marks
         rest = [kv for kv in applier.key_values() if kv.key > key]
-        records += records_of(b"table", piece_with(entries, rest), key)[0]
+        records += records_of(b"table", chunk_with(entries, rest), key)[0]
         assert carried_out(records) == applier.pairs()
 
 
-def piece_with(entries: bytes, pairs: list[KeyValue]) -> bytes:
+def chunk_with(entries: bytes, pairs: list[KeyValue]) -> bytes:
     """Return a chunk with these entries and keys."""
     encoded = b""
     for pair in pairs:
@@ -233,7 +233,7 @@ def varint(value: int) -> bytes:
 
 def test_duplicate_records_are_applied_once() -> None:
     pairs = [KeyValue(key=b"%d" % number, value=b"value") for number in range(3)]
-    records, _ = records_of(b"table", piece_with(b"", pairs), b"")
+    records, _ = records_of(b"table", chunk_with(b"", pairs), b"")
     size = len(records) // 3
     doubled = b"".join(records[at : at + size] * 2 for at in range(0, len(records), size))
     kind, fields, end_at = take_records(doubled, 0, 1000)
@@ -242,7 +242,7 @@ def test_duplicate_records_are_applied_once() -> None:
 
 
 def test_incomplete_record_is_not_consumed() -> None:
-    records, _ = records_of(b"table", piece_with(b"", [KeyValue(key=b"key", value=b"value")]), b"")
+    records, _ = records_of(b"table", chunk_with(b"", [KeyValue(key=b"key", value=b"value")]), b"")
     for size in range(len(records)):
         assert take_records(records[:size], 0, 1000) == (Command.DUMMY, b"", 0)
 

@@ -17,7 +17,7 @@ from regatta.cluster.replica.table_commands import (
 )
 from regatta.pb.members_pb2 import ClusterRole
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.peer_pb2 import PieceRequest
+from regatta.pb.peer_pb2 import ChunkRequest
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, StateMachine
 from regatta.storage._env import Environment
@@ -260,12 +260,12 @@ def test_snapshot_transfer_carries_the_metadata(
 ) -> None:
     source = created(machine, followed_creation())
     assert not any(codes(source, Command(type=Command.DUMMY), *STATES[state]))
-    table, request = source.state(), PieceRequest(reads_table_meta=reads_table_meta)
+    table, request = source.state(), ChunkRequest(reads_table_meta=reads_table_meta)
     sent = table if reads_table_meta else format6.marked(table)
     encoded = encode_state(ReadSnapshot(machine.environment), table, request)
     with running(StateMachine, tmp_path / "target") as receiver:
         target = Applier(receiver)
-        receiver.add_piece(GROUP, encode_head(request.index, sent, 1, b""))
+        receiver.add_chunk(GROUP, encode_head(request.index, sent, 1, b""))
         settle(receiver)
         receiver.install(GROUP, table.applied_index, 1, b"members", encoded)
         settle(receiver)

@@ -55,7 +55,7 @@ cdef class ReadyHandler:
     cdef readonly list woken
     cdef readonly list waiting
     cdef object _forwarder
-    cdef public object on_piece
+    cdef public object on_chunk
     cdef object _checkpoints
     cdef list _installed
 

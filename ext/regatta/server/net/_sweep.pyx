@@ -15,7 +15,7 @@ cdef enum:
     TRIMMED_BYTES_MIN = 32 << 20        # less free memory is not worth a call of malloc_trim
 
 cdef double interval_s = limits.sweep_interval_s
-cdef double PIECE_S = 0.01              # between the slices of one round
+cdef double SLICE_INTERVAL_S = 0.01     # between the slices of one round
 cdef double LOG_INTERVAL_S = 10.0       # between log lines about closed connections
 cdef double STUCK_S = 3.0               # connections stalled for this long are closed first
 cdef Py_ssize_t streams_max = limits.sweep_streams_max
@@ -94,7 +94,7 @@ cdef class Sweeper:
         self.trim_memory()
         self.is_scheduled = not link_alone(&self.members)
         if self.is_scheduled:
-            self.loop.call_later(PIECE_S if self.left_count else interval_s, self.sweep)
+            self.loop.call_later(SLICE_INTERVAL_S if self.left_count else interval_s, self.sweep)
 
     cdef int trim_memory(self) except -1:
         """Return memory to the system after a spike, once most of it is free again."""

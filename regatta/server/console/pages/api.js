@@ -43,8 +43,8 @@ export async function* events(route, fields, signal) {
   const response = await post(route, fields, sessionStorage.getItem(place), signal);
   if (!response.ok) throw new CallError(response.status, "");
   let text = "";
-  for await (const piece of readAll(response.body.pipeThrough(new TextDecoderStream()))) {
-    const blocks = (text + piece).split("\n\n");
+  for await (const chunk of readAll(response.body.pipeThrough(new TextDecoderStream()))) {
+    const blocks = (text + chunk).split("\n\n");
     text = blocks.pop();
     for (const block of blocks) {
       const lines = block.split("\n").map((line) => line.split(/: (.*)/s));

@@ -60,11 +60,11 @@ function save(bytes, key) {
 
 // Returns a complete value, given its first chunk in *pair*.
 export async function readValue(table, key, pair) {
-  const pieces = [fromBase64(pair.value)];
-  for (let offset = pieces[0].length; offset < pair.size; offset += pieces.at(-1).length) {
+  const chunks = [fromBase64(pair.value)];
+  for (let offset = chunks[0].length; offset < pair.size; offset += chunks.at(-1).length) {
     const next = await call("pair", { table: toBase64(table), key: toBase64(key), offset });
     if (next.mod_revision !== pair.mod_revision) throw new Error("the value changed while it was being read");
-    pieces.push(fromBase64(next.value));
+    chunks.push(fromBase64(next.value));
   }
-  return new Uint8Array(await new Blob(pieces).arrayBuffer());
+  return new Uint8Array(await new Blob(chunks).arrayBuffer());
 }

@@ -50,7 +50,7 @@ function toLines(pairs) {
   };
 }
 
-const textOf = (piece) => piece.textContent ?? piece;
+const textOf = (item) => item.textContent ?? item;
 
 function hexLines(value) {
   const length = Math.ceil(Math.min(value.length, hex_bytes_max) / 16);

@@ -47,7 +47,7 @@ export function edit(state, { table, key, text = "", revision = 0 } = {}) {
     ],
     key ? h("p", { class: "code" }, name(key)) : h("label", null, "Key ", keyInput),
     h("label", null, "Value ", value),
-    marked(text).some((piece) => piece instanceof Node) &&
+    marked(text).some((part) => part instanceof Node) &&
       note("The value contains invisible characters. They are kept unless you delete them."),
   ];
   const store = async () => {

@@ -31,7 +31,7 @@ export function flawOf(text, before) {
 // Returns the children for a <pre>, or null if the text is not an object or array, or is too long or deep.
 export function formatJson(text) {
   if (!beginsLikeJson.test(text) || parseError(text)) return null;
-  const pieces = [];
+  const parts = [];
   let depth = 0;
   let lines = 0;
   let before = "";
@@ -41,16 +41,16 @@ export function formatJson(text) {
     if (closes) depth--;
     if (before && !isEmpty && (closes || "{[,".includes(before))) {
       if (++lines > lines_max || depth > depth_max) return null;
-      pieces.push(`\n${"  ".repeat(depth)}`);
+      parts.push(`\n${"  ".repeat(depth)}`);
     }
     if (string)
-      pieces.push(h("span", { class: colon ? "name" : "string" }, marked(string)), colon ? ": " : "");
-    else if (/[{}[\],]/.test(found)) pieces.push(found);
-    else pieces.push(h("span", { class: "literal" }, found));
+      parts.push(h("span", { class: colon ? "name" : "string" }, marked(string)), colon ? ": " : "");
+    else if (/[{}[\],]/.test(found)) parts.push(found);
+    else parts.push(h("span", { class: "literal" }, found));
     if (found === "{" || found === "[") depth++;
     before = colon ? ":" : found;
   }
   return text.length > coloured_max
-    ? marked(pieces.map((piece) => piece.textContent ?? piece).join(""))
-    : pieces;
+    ? marked(parts.map((part) => part.textContent ?? part).join(""))
+    : parts;
 }

@@ -25,18 +25,18 @@ export function marked(text, pattern = inLines) {
   const found = [...text.matchAll(pattern)].filter(([, character]) => character);
   if (found.length > marks_max)
     return [text.replace(pattern, (all, character) => (character ? `\\u{${codeOf(character)}}` : all))];
-  const pieces = [];
+  const parts = [];
   let end = 0;
   for (const { index, 1: character } of found) {
     const code = codeOf(character);
     const kind = common.test(character) ? "mark thin" : "mark";
-    pieces.push(
+    parts.push(
       text.slice(end, index),
       h("span", { class: kind, title: `U+${code}`, "data-code": code }, character),
     );
     end = index + character.length;
   }
-  return [...pieces, text.slice(end)].filter((piece) => piece !== "");
+  return [...parts, text.slice(end)].filter((part) => part !== "");
 }
 
 // Returns a table name or key on one line, isolated from the surrounding text direction.

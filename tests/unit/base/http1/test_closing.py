@@ -40,8 +40,8 @@ def test_headers_time_out_although_they_grow(peer):
 def test_each_request_has_its_own_time_limits(peer):
     data = request(b"POST", body=b"body")
     for number in range(3):
-        for at, piece in enumerate((data[:10], data[10:-1])):
-            peer.ask(piece)
+        for at, chunk in enumerate((data[:10], data[10:-1])):
+            peer.ask(chunk)
             peer.session.sweep(START_S + number * limits.body_s_max + at)
         assert [one.status for one in peer.ask(data[-1:])] == [200]
     assert not peer.session.is_broken
@@ -55,17 +55,17 @@ def test_no_time_limit_applies_while_a_request_is_served(native, writes):
 
 
 @pytest.mark.parametrize(
-    ("head", "piece"),
+    ("head", "chunk"),
     [
         (HEAD, PROGRESS[1:]),
         (request(b"POST", b"/", b"Transfer-Encoding: chunked") + b"1;", b"x" * len(PROGRESS)),
     ],
     ids=["body", "chunk extension"],
 )
-def test_body_without_enough_progress_gets_408(peer, head, piece):
+def test_body_without_enough_progress_gets_408(peer, head, chunk):
     peer.ask(head)
     peer.session.sweep(START_S)
-    peer.ask(piece)
+    peer.ask(chunk)
     peer.session.sweep(START_S + limits.request_idle_s_max - 0.001)
     assert peer.ask() == []
     peer.session.sweep(START_S + limits.request_idle_s_max)

@@ -299,11 +299,11 @@ CONVERSATION = b"".join(
 def test_every_split_gives_same_responses_and_calls(connect, handlers, last):
     data = CONVERSATION + last + SMUGGLED
 
-    def outcome(pieces: list[bytes]) -> tuple[list[object], list[object]]:
+    def outcome(chunks: list[bytes]) -> tuple[list[object], list[object]]:
         peer, output = connect(handlers[0]), b""
-        for piece in pieces:
-            peer.session.receive(piece)
-            output += peer.read(len(pieces[0]) + 1)
+        for chunk in chunks:
+            peer.session.receive(chunk)
+            output += peer.read(len(chunks[0]) + 1)
         assert peer.session.finished
         calls = [(call.authority, call.headers) for call in peer.calls]
         return parse_responses(output, heads=[1]), calls

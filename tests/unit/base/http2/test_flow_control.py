@@ -171,12 +171,12 @@ def test_output_is_returned_in_chunks_of_requested_size(echo: ModuleType) -> Non
         p.client.set_local_window_size(8 * MIB)
         stream = p.send(large_reply(2 * MIB), ECHO)
         p.session.receive(p.client.data_to_send())
-        pieces = []
+        chunks = []
         while output := p.session.output(100_000):
-            pieces.append(len(output))
+            chunks.append(len(output))
             p.client.receive_data(output)
         p.note_events()
-        assert max(pieces) < 100_000 + 17_000
+        assert max(chunks) < 100_000 + 17_000
         assert p.responses[stream].messages == [b"r" * (2 * MIB)]
 
 
@@ -273,15 +273,15 @@ def test_reading_pauses_while_transport_is_blocked(echo: ModuleType) -> None:
         assert not p.session.reading_paused
 
 
-def stream_lazily(p: Peer, call: Call, piece: bytes, pieces: int) -> list[int]:
-    """Send *pieces* messages, each once the previous one is sent; return a counter of them."""
+def stream_lazily(p: Peer, call: Call, chunk: bytes, chunks: int) -> list[int]:
+    """Send *chunks* messages, each once the previous one is sent; return a counter of them."""
     sent = [0]
 
     def go_on() -> None:
-        while sent[0] < pieces and call.writable:
-            call.send_message(piece)
+        while sent[0] < chunks and call.writable:
+            call.send_message(chunk)
             sent[0] += 1
-        if sent[0] == pieces and not call.cancelled:
+        if sent[0] == chunks and not call.cancelled:
             call.finish()
 
     call.listener = go_on
@@ -291,24 +291,24 @@ def stream_lazily(p: Peer, call: Call, piece: bytes, pieces: int) -> list[int]:
 
 @pytest.mark.parametrize("count", mostly_long([20, 200]))
 def test_reader_with_tiny_window_gets_huge_stream_chunk_by_chunk(count: int) -> None:
-    piece = bytes(range(256)) * 256
+    chunk = bytes(range(256)) * 256
     with peer(settings={initial_window_size: 10_000}) as p:
         stream = p.send(frame(b"go"))
         p.exchange()
-        sent = stream_lazily(p, p.calls[0], piece, count)
+        sent = stream_lazily(p, p.calls[0], chunk, count)
         assert sent == [1]
         p.exchange()
         assert sent == [count]
-        assert p.responses[stream].messages == [piece] * count
+        assert p.responses[stream].messages == [chunk] * count
         assert p.responses[stream].status == 0
 
 
 def test_stalled_reader_costs_memory_of_one_chunk() -> None:
-    piece = b"p" * MIB
+    chunk = b"p" * MIB
     with peer(reads_by_itself=False) as p:
         p.send(frame(b"go"))
         p.exchange()
-        sent = stream_lazily(p, p.calls[0], piece, 10_000)
+        sent = stream_lazily(p, p.calls[0], chunk, 10_000)
         p.exchange()
         p.exchange()
         assert sent == [1]

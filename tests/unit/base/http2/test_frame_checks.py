@@ -23,10 +23,10 @@ def reset(stream: int) -> bytes:
     return raw(RST_STREAM, stream, bytes(3) + b"\x08")
 
 
-def sent_back(p: Peer, data: bytes, piece_bytes: int = 1 << 20) -> bytes:
+def sent_back(p: Peer, data: bytes, chunk_bytes: int = 1 << 20) -> bytes:
     """Feed *data* to the session in chunks; return all of its output."""
-    for offset in range(0, len(data), piece_bytes):
-        p.session.receive(data[offset : offset + piece_bytes])
+    for offset in range(0, len(data), chunk_bytes):
+        p.session.receive(data[offset : offset + chunk_bytes])
     output = b""
     while more := p.session.output(1 << 20):
         output += more
@@ -46,24 +46,24 @@ late_frames = [
 
 
 @pytest.mark.parametrize("late", late_frames)
-@pytest.mark.parametrize("piece_bytes", [1, 7, 1 << 20])
+@pytest.mark.parametrize("chunk_bytes", [1, 7, 1 << 20])
 def test_frame_on_completed_stream_ends_connection(
-    echo: ModuleType, late: bytes, piece_bytes: int
+    echo: ModuleType, late: bytes, chunk_bytes: int
 ) -> None:
     with peer(echo.Echo()) as p:
         assert p.ask(frame(b"hello"), ECHO).messages == [b"hello"]
-        output = sent_back(p, late, piece_bytes)
+        output = sent_back(p, late, chunk_bytes)
         assert output.endswith(goaway(ngh2.ErrorCode.STREAM_CLOSED))
         assert p.session.finished
 
 
 @pytest.mark.parametrize("late", late_frames)
-@pytest.mark.parametrize("piece_bytes", [1, 7, 1 << 20])
-def test_frame_on_stream_reset_by_peer_ends_connection(late: bytes, piece_bytes: int) -> None:
+@pytest.mark.parametrize("chunk_bytes", [1, 7, 1 << 20])
+def test_frame_on_stream_reset_by_peer_ends_connection(late: bytes, chunk_bytes: int) -> None:
     with peer() as p:
         p.send(end=False)
         p.exchange()
-        output = sent_back(p, reset(1) + late, piece_bytes)
+        output = sent_back(p, reset(1) + late, chunk_bytes)
         assert output.endswith(goaway(ngh2.ErrorCode.STREAM_CLOSED))
         assert p.session.finished
 
@@ -121,14 +121,14 @@ def test_many_streams_may_end_out_of_order(echo: ModuleType) -> None:
 
 
 @pytest.mark.parametrize("stream", [0, 1, 5])
-@pytest.mark.parametrize("piece_bytes", [1, 7, 1 << 20])
+@pytest.mark.parametrize("chunk_bytes", [1, 7, 1 << 20])
 def test_priority_without_a_stream_or_on_itself_ends_the_connection(
-    stream: int, piece_bytes: int
+    stream: int, chunk_bytes: int
 ) -> None:
     with peer() as p:
         p.exchange()
         payload = b"\x80" + stream.to_bytes(4, "big")[1:] + b"\x10"  # exclusive
-        output = sent_back(p, raw(PRIORITY, stream, payload), piece_bytes)
+        output = sent_back(p, raw(PRIORITY, stream, payload), chunk_bytes)
         assert output.endswith(goaway(ngh2.ErrorCode.PROTOCOL_ERROR))
         assert p.session.finished
 

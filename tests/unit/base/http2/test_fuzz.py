@@ -62,7 +62,7 @@ def start_all(p: Peer, requests: list[dict]) -> bytes:
     return b"".join([start(p, request) for request in requests]) + p.client.data_to_send()
 
 
-def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[int, Response]:
+def play(handler: object, requests: list[dict], chunk_bytes: list[int]) -> dict[int, Response]:
     """Send all requests, splitting the client's bytes into chunks of the given sizes in turn."""
     with peer(handler, echo_request) as p:
         data = start_all(p, requests)
@@ -70,11 +70,11 @@ def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[
         while data:
             offset = 0
             while offset < len(data):
-                size = piece_bytes[turn % len(piece_bytes)]
+                size = chunk_bytes[turn % len(chunk_bytes)]
                 turn += 1
                 p.session.receive(data[offset : offset + size])
                 offset += size
-            while output := p.session.output(piece_bytes[0] * 100):
+            while output := p.session.output(chunk_bytes[0] * 100):
                 p.client.receive_data(output)
             data = p.client.data_to_send()
         p.note_events()
@@ -100,13 +100,13 @@ def comparable(responses: dict[int, Response], requests: list[dict]) -> list[obj
 @relaxed
 @given(
     requests=st.lists(request, min_size=1, max_size=6),
-    piece_bytes=st.lists(st.integers(1, 300), min_size=1, max_size=8),
+    chunk_bytes=st.lists(st.integers(1, 300), min_size=1, max_size=8),
 )
 def test_responses_do_not_depend_on_how_input_is_split(
-    echo: ModuleType, requests: list[dict], piece_bytes: list[int]
+    echo: ModuleType, requests: list[dict], chunk_bytes: list[int]
 ) -> None:
     whole = play(echo.Echo(), requests, [1 << 20])
-    split = play(echo.Echo(), requests, piece_bytes)
+    split = play(echo.Echo(), requests, chunk_bytes)
     assert comparable(split, requests) == comparable(whole, requests)
 
 

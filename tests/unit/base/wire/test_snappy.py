@@ -44,7 +44,7 @@ def compress(data: bytes) -> bytes:
 
 
 # Data with near repeats, far repeats, and incompressible parts.
-pieces = st.lists(
+chunks = st.lists(
     st.one_of(
         st.binary(max_size=70),
         st.builds(lambda data, times: data * times, st.binary(max_size=9), st.integers(0, 300)),
@@ -59,13 +59,13 @@ pieces = st.lists(
 
 
 @settings(max_examples=examples(300))
-@given(pieces)
+@given(chunks)
 def test_library_output_is_decoded(data: bytes) -> None:
     assert unframe(compress(data), len(data)) == data
 
 
 @settings(max_examples=examples(300))
-@given(pieces, st.data())
+@given(chunks, st.data())
 def test_damaged_input_is_rejected_or_matches_library(data: bytes, draw: st.DataObject) -> None:
     packed = bytearray(compress(data))
     for _ in range(draw.draw(st.integers(1, 3))):

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from regatta.base import limits
-from regatta.pb.peer_pb2 import PieceRequest
+from regatta.pb.peer_pb2 import ChunkRequest
 from regatta.storage._expiry_reader import first_deadlines
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
@@ -19,7 +19,7 @@ from tests.unit.cluster.replica.wire import Ask, Wire
 def test_snapshot_transfer_preserves_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
-    monkeypatch.setattr(limits, "backup_piece_bytes", 1)  # one key per chunk
+    monkeypatch.setattr(limits, "backup_chunk_bytes", 1)  # one key per chunk
     random = Random(seed)
 
     async def run() -> None:
@@ -29,7 +29,7 @@ def test_snapshot_transfer_preserves_expiry_times(
         await nodes.engines[2].catch_up(TABLE)
 
         async def respond(node: int, question: bytes, ask: Ask) -> bytes:
-            request = PieceRequest.FromString(question)
+            request = ChunkRequest.FromString(question)
             request.for_backup = True  # to get the small chunks
             found = await ask(node, request.SerializeToString())
             await write_at_random(nodes.engines[1], random, 20)

@@ -7,7 +7,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.cluster.members import member_changes
-from regatta.pb.peer_pb2 import PieceResponse
+from regatta.pb.peer_pb2 import ChunkResponse
 from regatta.raft import MessageType
 from regatta.tables.engine import Engine
 from testing import virtual_time
@@ -60,7 +60,7 @@ def test_invalid_chunks_are_retried_with_backoff(tmp_path: Path) -> None:
         await nodes.engines[2].catch_up(TABLE)
 
         async def respond(_node: int, _question: bytes, _ask: Ask) -> bytes:
-            return PieceResponse(piece=b"of another version").SerializeToString()
+            return ChunkResponse(chunk=b"of another version").SerializeToString()
 
         nodes.on_question = respond
         with pytest.raises(TimeoutError):
@@ -117,7 +117,7 @@ def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None
 
         async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             if nodes.asked[-1].table in names:
-                return PieceResponse(problem="the table is being restored").SerializeToString()
+                return ChunkResponse(problem="the table is being restored").SerializeToString()
             return await ask(node, question)
 
         nodes.on_question = respond

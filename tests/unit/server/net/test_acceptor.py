@@ -267,8 +267,8 @@ def test_unread_response_times_out_on_uvloop(
 
 
 def test_slow_body_does_not_time_out() -> None:
-    piece = bytes(limits.body_progress_bytes_min)
-    size = 3 * len(piece)
+    chunk = bytes(limits.body_progress_bytes_min)
+    size = 3 * len(chunk)
 
     async def scenario() -> None:
         async with node() as n:
@@ -277,7 +277,7 @@ def test_slow_body_does_not_time_out() -> None:
             writer.write(head + b"Content-Length: %d\r\n\r\n" % size)
             for _ in range(3):
                 await asyncio.sleep(0.99 * limits.request_idle_s_max)
-                writer.write(piece)
+                writer.write(chunk)
             assert b" 200 " in await reader.readline()
             writer.close()
 

@@ -164,14 +164,14 @@ def test_cancelled_grpc_calls_leak_nothing(certificate: tuple[Path, Path]) -> No
 def test_stalled_stream_reader_costs_limited_memory(
     certificate: tuple[Path, Path],
 ) -> None:
-    piece, pieces_sent = bytes(64 * 1024), 0
+    chunk, chunks_sent = bytes(64 * 1024), 0
 
     def produce(call: Call) -> None:
         def go_on() -> None:
-            nonlocal pieces_sent
+            nonlocal chunks_sent
             while call.writable and not call.cancelled:
-                call.send_message(piece)
-                pieces_sent += 1
+                call.send_message(chunk)
+                chunks_sent += 1
 
         call.listener = go_on
         go_on()
@@ -182,15 +182,15 @@ def test_stalled_stream_reader_costs_limited_memory(
             await dial(n, certificate) as channel,
         ):
             stream = channel.unary_stream("/t/Endless")(b"go")
-            assert len(await stream.read()) == len(piece)
+            assert len(await stream.read()) == len(chunk)
             before = 0
-            while pieces_sent != before:  # the assertion fails if the producer never stalls
-                before = pieces_sent
+            while chunks_sent != before:  # the assertion fails if the producer never stalls
+                before = chunks_sent
                 await asyncio.sleep(0.25)
-                assert pieces_sent * len(piece) < 32 * MIB
+                assert chunks_sent * len(chunk) < 32 * MIB
             for _ in range(1000):
-                assert len(await stream.read()) == len(piece)
-            assert pieces_sent > 1000
+                assert len(await stream.read()) == len(chunk)
+            assert chunks_sent > 1000
             stream.cancel()
 
     run(scenario)

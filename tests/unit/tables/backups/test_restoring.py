@@ -9,7 +9,7 @@ import pytest
 from regatta.base import limits
 from regatta.base.errors import DataLoss, FailedPrecondition, InvalidArgument, ResourceExhausted
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
-from regatta.pb.peer_pb2 import PieceRequest, PieceResponse
+from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage.disk_reserve import DiskReserve
 from regatta.storage.revision_floors import LONG_CLOCK
@@ -32,12 +32,12 @@ async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
         )
 
 
-async def ask(engine: Engine) -> PieceResponse:
+async def ask(engine: Engine) -> ChunkResponse:
     """Request the first snapshot chunk of the table, as another node would."""
     group = engine.snapshot().find(TABLE)
     assert group is not None
-    question = PieceRequest(group=group.group, table=TABLE)
-    return PieceResponse.FromString(await engine.peers.respond(question.SerializeToString()))
+    question = ChunkRequest(group=group.group, table=TABLE)
+    return ChunkResponse.FromString(await engine.peers.respond(question.SerializeToString()))
 
 
 def test_stalled_restore_is_cancelled_for_snapshot_transfer(tmp_path: Path) -> None:

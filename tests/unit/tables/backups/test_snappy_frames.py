@@ -6,13 +6,13 @@ from regatta.base import limits
 from regatta.tables.backups import snappy_frames
 
 
-@pytest.mark.parametrize("piece", [1, 7, 100_000])
-def test_frames_are_decompressed_incrementally(piece: int) -> None:
+@pytest.mark.parametrize("chunk", [1, 7, 100_000])
+def test_frames_are_decompressed_incrementally(chunk: int) -> None:
     data = bytes(range(256)) * 600
     packed = snappy_frames.stream_identifier + b"".join(snappy_frames.pack(data, 1000))
     stream, found = snappy_frames.Unpacker(), b""
-    for at in range(0, len(packed), piece):
-        stream.add(packed[at : at + piece])
+    for at in range(0, len(packed), chunk):
+        stream.add(packed[at : at + chunk])
         while (taken := stream.take()) is not None:
             found += taken
     assert found == data

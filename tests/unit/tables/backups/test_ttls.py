@@ -41,9 +41,9 @@ def without_revisions(pairs: list[KeyValue]) -> list[tuple[bytes, bytes, int]]:
     return [(pair.key, pair.value, pair.deadline_ms) for pair in pairs]
 
 
-def pieces_of_one_pair(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "backup_piece_bytes", 1)
-    monkeypatch.setattr(limits, "backup_pieces_together", 1)
+def chunks_of_one_pair(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "backup_chunk_bytes", 1)
+    monkeypatch.setattr(limits, "backup_chunks_together", 1)
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -51,7 +51,7 @@ def pieces_of_one_pair(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_restored_table_keeps_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
-    pieces_of_one_pair(monkeypatch)
+    chunks_of_one_pair(monkeypatch)
     random = Random(seed)
 
     async def run() -> None:
@@ -121,7 +121,7 @@ def test_restore_with_ttls_is_rejected_if_members_lack_support(
 def test_backup_for_go_regatta_drops_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
-    pieces_of_one_pair(monkeypatch)
+    chunks_of_one_pair(monkeypatch)
     random, path = Random(seed), tmp_path / "table.bak"
 
     async def run() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.peer_pb2 import PieceRequest
+from regatta.pb.peer_pb2 import ChunkRequest
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in
 
@@ -23,7 +23,7 @@ def test_pairs_are_limited_and_entries_are_not(tmp_path, monkeypatch, has_pairs,
                 await engine.change(replica, Command(kv={"key": b"a"}))
             with engine.snapshot() as snapshot:
                 table = snapshot.find(TABLE)
-            request = PieceRequest(group=table.group, table=TABLE, for_backup=for_backup)
+            request = ChunkRequest(group=table.group, table=TABLE, for_backup=for_backup)
             await engine.peers.sender.make(request)
             request.index, request.incarnation = table.applied_index - 1, table.incarnation
             request.last_key, begun_s = b"" if has_pairs else b"a", loop.time()

@@ -7,10 +7,10 @@ import pytest
 
 from regatta.base import limits
 from regatta.base.errors import Reason
-from regatta.pb.peer_pb2 import PieceRequest
+from regatta.pb.peer_pb2 import ChunkRequest
 from regatta.raft import Snapshot, decode_conf_state
 from regatta.tables.snapshots.chunk_writer import CopyWriter
-from regatta.tables.snapshots.chunks import IS_RESTORED, make_piece
+from regatta.tables.snapshots.chunks import IS_RESTORED, make_chunk
 from regatta.tables.snapshots.fetcher import PROGRESS
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
@@ -29,10 +29,10 @@ def staged_records(engine, group):
 
 
 def chunk_of(engine, replica, *, is_stalled=True, **fields):
-    request = PieceRequest(group=replica.id, table=TABLE, reads_table_meta=True, **fields)
+    request = ChunkRequest(group=replica.id, table=TABLE, reads_table_meta=True, **fields)
     with engine.snapshot() as snapshot:
         stalled = snapshot.restoring(replica.id) if is_stalled else None
-        return make_piece(snapshot, engine._driver.storage.log, replica, request, stalled)
+        return make_chunk(snapshot, engine._driver.storage.log, replica, request, stalled)
 
 
 async def transfer(engine, replica, writer, index=0):
@@ -40,7 +40,7 @@ async def transfer(engine, replica, writer, index=0):
     position = {"index": index, "for_staged_table": bool(index), "reads_staged_table": True}
     while True:
         response = chunk_of(engine, replica, **position)
-        code, _, progress = await writer.add(replica, response.piece, is_staged=bool(index))
+        code, _, progress = await writer.add(replica, response.chunk, is_staged=bool(index))
         assert not code, (response.problem, progress)
         if response.is_last:
             return response
