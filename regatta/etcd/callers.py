@@ -26,11 +26,11 @@ from regatta.etcd.pb.rpc_pb2 import (
 )
 from regatta.etcd.validation import Request, parts_of
 from regatta.server.api.call_context import Context
-from regatta.tables.kv._permissions import RIGHTS, Access, Rights
+from regatta.tables.kv._permissions import PERMISSIONS, Access, Permissions
 
 log = logging.getLogger("regatta.etcd")
 
-READ, WRITE = RIGHTS["read"], RIGHTS["write"]
+READ, WRITE = PERMISSIONS["read"], PERMISSIONS["write"]
 Reserve = Callable[[int], AbstractAsyncContextManager[None]]
 
 
@@ -51,30 +51,30 @@ class Caller:
         """Requests of the same client share its limits."""
         return self.context.client
 
-    def allows(self, right: int, key: bytes, range_end: bytes = b"") -> bool:
+    def allows(self, permission: int, key: bytes, range_end: bytes = b"") -> bool:
         """Return whether the client has a permission on a key or a range."""
-        rights = self.context.rights
-        return rights is None or rights.allows(right, self.table, key, range_end)
+        permissions = self.context.permissions
+        return permissions is None or permissions.allows(permission, self.table, key, range_end)
 
-    def require(self, right: int, key: bytes, range_end: bytes = b"") -> None:
+    def require(self, permission: int, key: bytes, range_end: bytes = b"") -> None:
         """Raise PermissionDenied unless the client has a permission on a key or a range."""
-        if not self.allows(right, key, range_end):
+        if not self.allows(permission, key, range_end):
             raise PermissionDenied(errors.PERMISSION_DENIED)
 
-    def require_each(self, right: int, keys: Iterable[bytes]) -> None:
+    def require_each(self, permission: int, keys: Iterable[bytes]) -> None:
         """Raise PermissionDenied unless the client has a permission on all of the keys."""
         for key in keys:
-            self.require(right, key)
+            self.require(permission, key)
 
     def require_writer(self) -> None:
         """Raise PermissionDenied unless the client may write some key of the table."""
-        rights = self.context.rights
-        if rights is not None and not rights.writes_any(self.table):
+        permissions = self.context.permissions
+        if permissions is not None and not permissions.writes_any(self.table):
             raise PermissionDenied(errors.PERMISSION_DENIED)
 
     def check(self, request: Request) -> None:
         """Raise PermissionDenied unless all parts of a valid request are allowed."""
-        if self.context.rights is not None:
+        if self.context.permissions is not None:
             for part in parts_of(request) if isinstance(request, TxnRequest) else [request]:
                 self._check_part(part)
 
@@ -107,29 +107,29 @@ class Authenticator:
         if self._access is None:
             return
         token, name = token_of(context), context.peer.common_name
-        context.rights = self._find(name, token)
-        if context.rights is None and token:
+        context.permissions = self._find(name, token)
+        if context.permissions is None and token:
             raise Unauthenticated(errors.INVALID_TOKEN)
-        if context.rights is None and not name:
+        if context.permissions is None and not name:
             raise InvalidArgument(errors.NO_USER, reason=Reason.UNAUTHENTICATED)
-        if context.rights is None or not context.rights.concerns(self._table):
+        if context.permissions is None or not context.permissions.concerns(self._table):
             raise PermissionDenied(errors.PERMISSION_DENIED)
 
     def log_in(self, name: str, password: str) -> str:
         """Return the token for a subject's name and secret. Raises InvalidArgument."""
         token = token_for(password.encode())
-        rights = self._find("", token)
-        if rights is None or rights.subject != name:
+        permissions = self._find("", token)
+        if permissions is None or permissions.subject != name:
             raise InvalidArgument(errors.AUTHENTICATION_FAILED, reason=Reason.UNAUTHENTICATED)
         return token.decode()
 
     def note(self, error: RegattaError, method: str, context: Context) -> None:
         """Log an error if it says that the client was denied."""
         if error.reason in (Reason.PERMISSION_DENIED, Reason.UNAUTHENTICATED):
-            who = context.caller_name if context.rights else client_name(context.peer)
+            who = context.caller_name if context.permissions else client_name(context.peer)
             self._denials.info("%s is denied %s: %s", who, method, error)
 
-    def _find(self, name: str, token: bytes) -> Rights | None:
+    def _find(self, name: str, token: bytes) -> Permissions | None:
         assert self._access is not None
         return self._access.find(name.encode(), b"Bearer " + token if token else b"")
 

@@ -104,7 +104,7 @@ class PortParts(NamedTuple):
     router: Router
     tls: ssl.SSLContext | None
     bounds: Bounds
-    rights: "AccessFile | None"
+    permissions: "AccessFile | None"
     follower: "Follower | None"
 
 
@@ -115,18 +115,18 @@ async def open_etcd_port(settings: Settings, own: Member, parts: PortParts) -> E
     from regatta.etcd.connections import streams_max
     from regatta.etcd.server import EtcdServer
 
-    rights, api = parts.rights, settings.api
-    if api.ca_filename is not None and not etcd.address.encrypted and rights is None:
+    permissions, api = parts.permissions, settings.api
+    if api.ca_filename is not None and not etcd.address.encrypted and permissions is None:
         raise StartError(
             "--etcd.address has no TLS, so its clients would need none of the certificates that "
             "--api.ca-filename requires",
             "Use https://, or require tokens with --api.access-filename.",
             usage=True,
         )
-    access = rights.access if rights else None
+    access = permissions.access if permissions else None
     server = EtcdServer(etcd, parts.engine, parts.router, own, access, parts.follower)
-    if rights:
-        rights.listeners.append(server.watch.check_permissions)
+    if permissions:
+        permissions.listeners.append(server.watch.check_permissions)
     serve = partial(
         serve_sockets,
         tls=parts.tls if etcd.address.encrypted else None,
@@ -148,5 +148,5 @@ async def open_etcd_port(settings: Settings, own: Member, parts: PortParts) -> E
     log.info("serving table %s through etcd's API on %s", table_name(etcd.table), endpoint)
     is_open = api.ca_filename is None or not endpoint.encrypted
     if is_open and not all(ip_address(host).is_loopback for host, _ in port.listener.addresses):
-        banner.warn_of_open_access(endpoint, log, is_guarded=rights is not None)
+        banner.warn_of_open_access(endpoint, log, is_guarded=permissions is not None)
     return EtcdPort(server, port)

@@ -103,7 +103,7 @@ class Node:
         self._bounds = connection_bounds(settings.api, raise_descriptor_limit())
         # An unreadable certificate is the most common mistake.
         self._clients_tls, self._nodes_tls = api_tls(settings.api), peer_tls(settings.raft)
-        self._rights = read_rights(settings.api.access_filename)
+        self._permissions = read_permissions(settings.api.access_filename)
         self._topics = topics_of(settings.kafka)
         self._link = link_of(settings.replication)
         self._stop = Shutdown(asyncio.get_running_loop(), log)
@@ -212,11 +212,11 @@ class Node:
         self, engine: Engine, roles: RoleKeeper, peers: Transport | None, own: Member
     ) -> tuple[NodeParts, HealthService]:
         """Open the API port, and start the background services; *own* describes this node."""
-        settings, rights = self._settings, self._rights
-        access, token = (rights.access, rights.own_token) if rights else (None, "")
+        settings, permissions = self._settings, self._permissions
+        access, token = (permissions.access, permissions.own_token) if permissions else (None, "")
         replication = self._replicate(engine, roles, own)
-        if rights:
-            rights.listeners += [engine.watches.release, replication.leader.offers.renew]
+        if permissions:
+            permissions.listeners += [engine.watches.release, replication.leader.offers.renew]
         authorizer = Authorizer(access, guarding_tokens(settings))
         router, health = build_router(engine, settings, own, authorizer, replication, self._topics)
         handler = engine.handler(read_only_tables(settings.kafka), access)
@@ -224,7 +224,7 @@ class Node:
         native = NativeRest(handler, router.rest.native_counts[0])
         allow_forwarded_writes(native)
         handlers = PortHandlers(native, router.connection, methods, token)
-        shared = engine, router, self._clients_tls, self._bounds, rights, replication.follower
+        shared = engine, router, self._clients_tls, self._bounds, permissions, replication.follower
         etcd = self._etcd = await open_etcd_port(settings, own, PortParts(*shared))
         with suggesting_address("--api.address=localhost:9443"):
             port = await open_api_port(settings.api, self._clients_tls, self._bounds, handlers)
@@ -273,7 +273,7 @@ class Node:
         shown = self._clients_tls or self._operators.tls  # both have the same certificate
         expiry = Expiry(shown, api.cert_filename, self._log) if shown else None
         peer_expiry = peer_expiry_of(raft, self._nodes_tls, self._log)
-        for watched in (expiry, peer_expiry, self._followers.expiry, self._rights):
+        for watched in (expiry, peer_expiry, self._followers.expiry, self._permissions):
             if watched is not None:
                 self._exit_stack.callback(asyncio.create_task(watched.watch()).cancel)
         return expiry, peer_expiry
@@ -406,7 +406,7 @@ def link_of(replication: ReplicationSettings) -> LeaderConnection:
     return LeaderConnection(options)
 
 
-def read_rights(path: Path | None) -> "AccessFile | None":
+def read_permissions(path: Path | None) -> "AccessFile | None":
     """Return the ACL file, if there is one. Raises StartError if it is invalid."""
     if path is None:
         return None

@@ -11,7 +11,7 @@ from regatta.base.http2 import Call, Session, live_streams
 from regatta.cluster.replica._leaders import Leaders
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage import BatchReader
-from regatta.tables.kv._permissions import RIGHTS, Access, Rights
+from regatta.tables.kv._permissions import PERMISSIONS, Access, Permissions
 from regatta.tables.kv._read import ReadHandler
 from testing import dataset
 from tests.fuzz.frames import DATA, END_HEADERS, HEADERS, PREFACE, Frame, message, parse_frames
@@ -86,8 +86,11 @@ class Model:
         self.names = {name: any_grants(chance) for name in NAMES[1:2]}
         self.tokens = {token: any_grants(chance) for token in TOKENS if chance.random() < 0.7}
         self._native = (
-            {name: Rights("name", grants) for name, grants in self.names.items()},
-            {sha256(one).digest(): Rights("token", grants) for one, grants in self.tokens.items()},
+            {name: Permissions("name", grants) for name, grants in self.names.items()},
+            {
+                sha256(one).digest(): Permissions("token", grants)
+                for one, grants in self.tokens.items()
+            },
         )
 
     def give(self, access: Access) -> None:
@@ -103,8 +106,8 @@ class Model:
             grants = self.tokens.get(token, grants)
         prefixes = [
             prefix
-            for rights, table, is_prefix, prefix in grants or ()
-            if rights & RIGHTS["read"]
+            for permissions, table, is_prefix, prefix in grants or ()
+            if permissions & PERMISSIONS["read"]
             and (request.table.startswith(table) if is_prefix else request.table == table)
         ]
         return all(any(key.startswith(one) for one in prefixes) for key in selected(request))

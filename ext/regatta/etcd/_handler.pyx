@@ -37,7 +37,7 @@ from regatta.storage._lmdb_h cimport MDB_cursor
 from regatta.storage._names cimport Named, is_in_era
 from regatta.storage._scan cimport Scan, Work, scan_end, scan_look_back
 from regatta.storage._undo cimport Past
-from regatta.tables.kv._permissions cimport Access, Rights
+from regatta.tables.kv._permissions cimport Access, Permissions
 from regatta.tables.kv._read_cost cimport read_cost
 from regatta.tables.kv._set_aside cimport DiskTimeout, serve_confirmed, set_aside
 from regatta.tables.kv._work cimport WORK_SINGLE_US
@@ -401,7 +401,7 @@ cdef class EtcdHandler(NativeHandler):
 
     cdef int propose(self, int type, Slice request, const WriteShape *shape, const Permit *permit,
                      Reply *reply) except -1:
-        cdef bytes author = b"" if permit.rights == NULL else (<Rights>permit.rights).author
+        cdef bytes author = b"" if permit.permissions == NULL else (<Permissions>permit.permissions).author
         cdef EtcdWrite write = EtcdWrite.__new__(EtcdWrite)
         if not self.backlog.is_open:
             return FALLBACK

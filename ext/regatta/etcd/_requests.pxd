@@ -7,7 +7,7 @@ from regatta.base.wire._reader cimport Slice
 from regatta.tables.kv._permissions cimport Access
 
 cdef struct Permit:             # what a client may do
-    void *rights                # its Rights, borrowed; NULL without an ACL file
+    void *permissions           # its Permissions, borrowed; NULL without an ACL file
     Slice table
 
 cdef struct WriteShape:         # initialize with zeroes

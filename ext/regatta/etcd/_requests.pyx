@@ -12,7 +12,7 @@ from regatta.base.wire._etcd cimport (
 from regatta.base.wire._reader cimport KIND_BYTES, Field, field_next
 from regatta.storage._etcd_txn cimport TXN_DEPTH_MAX
 from regatta.storage._record cimport USER_KEY_MAX, is_lease_key
-from regatta.tables.kv._permissions cimport READ, WRITE, Rights
+from regatta.tables.kv._permissions cimport READ, WRITE, Permissions
 
 cdef enum:
     OPERATIONS_MAX = 16         # comparisons and operations of a transaction, in all
@@ -33,7 +33,7 @@ cdef bint identify(Access access, const Reply *reply, Permit *permit) noexcept n
     cdef Reply bearer
     cdef Span header
     cdef Slice token
-    permit.rights = NULL
+    permit.permissions = NULL
     if access is None:
         return True
     bearer, header = reply[0], find_header(&reply.stream.headers, b"token")
@@ -47,14 +47,15 @@ cdef bint identify(Access access, const Reply *reply, Permit *permit) noexcept n
         memcpy(room, b"Bearer ", SCHEME_SIZE)
         memcpy(room + SCHEME_SIZE, token.data, token.size)
         bearer.authorization, bearer.authorization_size = room, SCHEME_SIZE + token.size
-    permit.rights = access.rights_of(&bearer)
-    return permit.rights != NULL
+    permit.permissions = access.permissions_of(&bearer)
+    return permit.permissions != NULL
 
 
-cdef inline bint _allows(const Permit *permit, int right, Slice key, Slice range_end) noexcept nogil:
+cdef inline bint _allows(const Permit *permit, int permission, Slice key,
+                         Slice range_end) noexcept nogil:
     """Return whether a key or range is ordinary, and the client has a permission on it."""
     return (1 <= key.size <= USER_KEY_MAX and range_end.size <= USER_KEY_MAX and not is_lease_key(key)
-            and (permit.rights == NULL or (<Rights>permit.rights).allow(right, permit.table, key, range_end)))
+            and (permit.permissions == NULL or (<Permissions>permit.permissions).allow(permission, permit.table, key, range_end)))
 
 
 cdef bint is_plain_range(const EtcdOperation *request, const Permit *permit) noexcept nogil:

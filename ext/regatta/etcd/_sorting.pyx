@@ -72,9 +72,9 @@ cdef int add_pairs(Buffer *pairs, Slice page, uint32_t number, int sign) noexcep
     return 0
 
 
-cdef int compare(const void *left, const void *right) noexcept nogil:
+cdef int compare(const void *left, const void *permission) noexcept nogil:
     cdef const SortedPair *one = <const SortedPair *>left
-    cdef const SortedPair *other = <const SortedPair *>right
+    cdef const SortedPair *other = <const SortedPair *>permission
     cdef int order = ((one.number > other.number) - (one.number < other.number)
                       or compare_bytes(one.text.data, one.text.size, other.text.data, other.text.size))
     return one.sign * ((order > 0) - (order < 0)) or (one.position > other.position) - (one.position < other.position)

@@ -90,7 +90,7 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     memory = SharedMemory(config.memory)
     environment = Environment(config.data_dir, read_only=True, damage=memory.damage())
     confirmer = ReadConfirmer(Path(config.node_socket), config.token)
-    rights = read_rights(config.access_filename)
+    permissions = read_permissions(config.access_filename)
     leaders = memory.leaders()
     leaders.bound_age(config.max_read_age_s)
     loader = PageLoader(environment, memory.wait_counts(config.number))
@@ -101,7 +101,7 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
         leaders,
         memory.counts(config.number),
         confirmer.add,
-        rights.access if rights else None,
+        permissions.access if permissions else None,
         config.txn_operations_max,
     )
     forwarder = CallForwarder(Path(config.node_socket), {path.encode() for path in config.methods})
@@ -109,13 +109,13 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     allow_forwarded_writes(native)
     ports = [ReaderPort(await open_listener(config, native, forwarder), forwarder, confirmer)]
     if config.etcd is not None:
-        access = rights.access if rights else None
+        access = permissions.access if permissions else None
         ports.append(await open_etcd_port(config, memory, BatchReader(environment, loader), access))
     gc.freeze()
     log.debug("worker %d is serving", config.number)
     tasks = [loop.create_task(send_heartbeats())]
-    if rights is not None:
-        tasks.append(loop.create_task(rights.watch()))
+    if permissions is not None:
+        tasks.append(loop.create_task(permissions.watch()))
     await stopping.wait()
     await asyncio.gather(*(port.stop() for port in ports))
     for one in tasks:
@@ -123,7 +123,7 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     return 0
 
 
-def read_rights(path: str) -> "AccessFile | None":
+def read_permissions(path: str) -> "AccessFile | None":
     """Return the ACL file, or None if there is none.
 
     If it is invalid, this process grants no permissions. All calls then go to the node, which still

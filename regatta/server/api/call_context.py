@@ -10,7 +10,7 @@ from regatta.base.printable import client_name
 from regatta.base.wire._stamps import author_of
 from regatta.server.net.client_identity import Peer
 from regatta.tables.engine import Clearance
-from regatta.tables.kv._permissions import RIGHTS, Rights
+from regatta.tables.kv._permissions import PERMISSIONS, Permissions
 
 NOBODY = Peer()  # a client with no address and no certificate
 
@@ -28,7 +28,7 @@ class Context:
         "hint",
         "is_handed_over",
         "peer",
-        "rights",
+        "permissions",
         "table_read",
     )
 
@@ -57,7 +57,7 @@ class Context:
         self.call: Call | None = None
         self.is_handed_over = False
         # The caller's permissions; None if the node has no ACL file.
-        self.rights: Rights | None = None
+        self.permissions: Permissions | None = None
         # Set by Range: the revision and the incarnation of the table in its read snapshot.
         self.table_read = 0, b""
 
@@ -83,27 +83,29 @@ class Context:
     @property
     def is_administrator(self) -> bool:
         """Whether the caller may administer the node."""
-        return self.rights is None or self.rights.allows_all(RIGHTS["admin"])
+        return self.permissions is None or self.permissions.allows_all(PERMISSIONS["admin"])
 
     @property
     def reads_everything(self) -> bool:
         """Whether the caller may read all keys of all tables."""
-        return self.rights is None or self.rights.allows_all(RIGHTS["read"])
+        return self.permissions is None or self.permissions.allows_all(PERMISSIONS["read"])
 
     @property
     def writes_everything(self) -> bool:
         """Whether the caller may write all keys of all tables."""
-        return self.rights is None or self.rights.allows_all(RIGHTS["write"])
+        return self.permissions is None or self.permissions.allows_all(PERMISSIONS["write"])
 
     @property
     def may_fail_over(self) -> bool:
         """Whether the caller may make the cluster stop accepting writes, for another cluster."""
-        return self.rights is None or self.rights.allows_all(RIGHTS["failover"] | RIGHTS["admin"])
+        return self.permissions is None or self.permissions.allows_all(
+            PERMISSIONS["failover"] | PERMISSIONS["admin"]
+        )
 
     @property
     def subject(self) -> str:
         """The caller's name in the ACL file; empty if the node has none."""
-        return "" if self.rights is None else self.rights.subject
+        return "" if self.permissions is None else self.permissions.subject
 
     @property
     def caller_name(self) -> str:
@@ -124,31 +126,39 @@ class Context:
 
     def may_see(self, table: bytes) -> bool:
         """Return whether the caller may know that *table* exists."""
-        return self.rights is None or self.rights.concerns(table)
+        return self.permissions is None or self.permissions.concerns(table)
 
     def may_read(self, table: bytes, key: bytes = b"\0", range_end: bytes = b"\0") -> bool:
         """Return whether the caller may read a range of *table*, by default all of it."""
-        return self.rights is None or self.rights.allows(RIGHTS["read"], table, key, range_end)
+        return self.permissions is None or self.permissions.allows(
+            PERMISSIONS["read"], table, key, range_end
+        )
 
     def readable_prefixes(self, table: bytes) -> list[bytes]:
         """Return the prefixes of the keys that the caller may read in *table*; b"" for all keys."""
-        return [b""] if self.rights is None else self.rights.key_prefixes(RIGHTS["read"], table)
+        return (
+            [b""]
+            if self.permissions is None
+            else self.permissions.key_prefixes(PERMISSIONS["read"], table)
+        )
 
     def may_write(self, table: bytes, key: bytes = b"\0", range_end: bytes = b"\0") -> bool:
         """Return whether the caller may write a range of *table*, by default all of it."""
-        return self.rights is None or self.rights.allows(RIGHTS["write"], table, key, range_end)
+        return self.permissions is None or self.permissions.allows(
+            PERMISSIONS["write"], table, key, range_end
+        )
 
     def may_measure(self, table: bytes) -> bool:
         """Return whether the caller may know the size of *table* and the number of its keys."""
-        rights = self.rights
-        if rights is None or self.may_read(table):
+        permissions = self.permissions
+        if permissions is None or self.may_read(table):
             return True
-        return rights.allows(RIGHTS["admin"], table, b"\0", b"\0")
+        return permissions.allows(PERMISSIONS["admin"], table, b"\0", b"\0")
 
     def clearance(self, table: bytes) -> Clearance:
         """Return which compacted changes of *table* the caller may replicate or back up."""
-        may_compact = self.rights is None or self.rights.allows(
-            RIGHTS["admin"], table, b"\0", b"\0"
+        may_compact = self.permissions is None or self.permissions.allows(
+            PERMISSIONS["admin"], table, b"\0", b"\0"
         )
         return Clearance.ALL if may_compact else Clearance.NONE
 

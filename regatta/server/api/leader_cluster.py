@@ -154,7 +154,7 @@ class Leader:
 
     def _may_fail_over(self, context: Context) -> bool:
         """Return whether the caller may make this cluster stop accepting writes."""
-        if context.rights is not None or not self._token:
+        if context.permissions is not None or not self._token:
             return context.may_fail_over
         sent = (context.metadata("authorization") or "").partition(" ")[2]
         return hmac.compare_digest(sent.encode("latin-1"), self._token.encode())

@@ -14,7 +14,7 @@ from regatta.base.files import hint_on_missing, is_foreign, is_open_to_others, s
 from regatta.base.saved_text import NotText, decode
 from regatta.config.file_formats import FormatError
 from regatta.server.auth.subjects import Subjects, subjects_in
-from regatta.tables.kv._permissions import RIGHTS, Access, Rights
+from regatta.tables.kv._permissions import PERMISSIONS, Access, Permissions
 
 reader_process = "a reader process"  # subject name of the node's reader processes
 
@@ -62,8 +62,8 @@ class AccessFile:
     def _take(self, subjects: Subjects) -> None:
         for warning in subjects.warnings:
             log.warning("%s: %s", self._path, warning)
-        everything = (RIGHTS["read"], b"", True, b"")
-        own = {sha256(self.own_token.encode()).digest(): Rights(reader_process, [everything])}
+        everything = (PERMISSIONS["read"], b"", True, b"")
+        own = {sha256(self.own_token.encode()).digest(): Permissions(reader_process, [everything])}
         self.access.replace(subjects.names, subjects.tokens | own)
 
 

@@ -19,10 +19,10 @@ from regatta.base.printable import client_name, printable, table_name
 from regatta.server.api.call_context import Context
 from regatta.server.api.service import Method
 from regatta.server.api.watch import selected
-from regatta.tables.kv._permissions import RIGHTS, Access, Rights
+from regatta.tables.kv._permissions import PERMISSIONS, Access, Permissions
 
-READ, WRITE, ADMIN = RIGHTS["read"], RIGHTS["write"], RIGHTS["admin"]
-FAILOVER = RIGHTS["failover"]
+READ, WRITE, ADMIN = PERMISSIONS["read"], PERMISSIONS["write"], PERMISSIONS["admin"]
+FAILOVER = PERMISSIONS["failover"]
 ALL_KEYS = (b"\0", b"\0")  # key and range_end that select all keys
 NO_TOKEN = "Request unauthenticated with bearer"  # clients compare these error texts
 open_services = ("grpc.health.v1.Health",)  # open to all, since orchestrators have no token
@@ -38,98 +38,104 @@ def call_unchanged(method: Method, request: Any, context: Context) -> Any:
 class Rule(NamedTuple):
     """The permissions that a method requires."""
 
-    allows: Callable[[Rights, Any], bool]  # takes the caller's permissions and the request
+    allows: Callable[[Permissions, Any], bool]  # takes the caller's permissions and the request
     what: str  # what the caller may not do, for the error text
     is_act: bool = False  # administrative, so that each call is logged
     # Calls the method, and withholds what the caller may not learn from the response.
     call: Callable[[Method, Any, Context], Any] = call_unchanged
 
 
-def may_read(rights: Rights, request: Any) -> bool:
+def may_read(permissions: Permissions, request: Any) -> bool:
     """Check a Range."""
-    return rights.allows(READ, request.table, request.key, request.range_end)
+    return permissions.allows(READ, request.table, request.key, request.range_end)
 
 
-def may_put(rights: Rights, request: Any) -> bool:
+def may_put(permissions: Permissions, request: Any) -> bool:
     """Check a Put, which with prev_kv also returns the previous value."""
-    allowed = rights.allows(WRITE, request.table, request.key)
-    return allowed and (not request.prev_kv or rights.allows(READ, request.table, request.key))
+    allowed = permissions.allows(WRITE, request.table, request.key)
+    return allowed and (not request.prev_kv or permissions.allows(READ, request.table, request.key))
 
 
-def may_delete(rights: Rights, request: Any) -> bool:
+def may_delete(permissions: Permissions, request: Any) -> bool:
     """Check a DeleteRange, which with prev_kv also returns the previous values."""
-    allowed = rights.allows(WRITE, request.table, request.key, request.range_end)
-    return allowed and (not request.prev_kv or may_read(rights, request))
+    allowed = permissions.allows(WRITE, request.table, request.key, request.range_end)
+    return allowed and (not request.prev_kv or may_read(permissions, request))
 
 
-def may_touch(rights: Rights, request: Any) -> bool:
+def may_touch(permissions: Permissions, request: Any) -> bool:
     """Check a Touch. Adding a TTL needs the same permission as deleting the keys."""
-    return rights.allows(WRITE, request.table, request.key, request.range_end)
+    return permissions.allows(WRITE, request.table, request.key, request.range_end)
 
 
-def may_increment(rights: Rights, request: Any) -> bool:
+def may_increment(permissions: Permissions, request: Any) -> bool:
     """Check an Increment, which returns the new value."""
     key = request.table, request.key
-    return rights.allows(WRITE, *key) and rights.allows(READ, *key)
+    return permissions.allows(WRITE, *key) and permissions.allows(READ, *key)
 
 
-def may_run(rights: Rights, request: Any) -> bool:
+def may_run(permissions: Permissions, request: Any) -> bool:
     """Check a Txn."""
-    return rights.allows_txn(request.table, request.message)
+    return permissions.allows_txn(request.table, request.message)
 
 
-def may_administer(rights: Rights, request: Any) -> bool:
+def may_administer(permissions: Permissions, request: Any) -> bool:
     """Check a call that manages a table."""
-    return rights.allows(ADMIN, request.name.encode(), *ALL_KEYS)
+    return permissions.allows(ADMIN, request.name.encode(), *ALL_KEYS)
 
 
-def may_watch(rights: Rights, request: Any) -> bool:
+def may_watch(permissions: Permissions, request: Any) -> bool:
     """Check a Watch or a read of the history, as a Range over the same keys."""
-    return rights.allows(READ, request.table, *selected(request))
+    return permissions.allows(READ, request.table, *selected(request))
 
 
-def may_roll_back(rights: Rights, request: Any) -> bool:
+def may_roll_back(permissions: Permissions, request: Any) -> bool:
     """Check a Rollback, which returns the keys that it writes."""
-    return may_watch(rights, request) and rights.allows(WRITE, request.table, *selected(request))
+    return may_watch(permissions, request) and permissions.allows(
+        WRITE, request.table, *selected(request)
+    )
 
 
-def may_protect(rights: Rights, request: Any) -> bool:
+def may_protect(permissions: Permissions, request: Any) -> bool:
     """Check a Protect, which precedes a write to the keys or the deletion of their table."""
-    may_write = rights.allows(WRITE, request.table, *selected(request))
-    return may_write or rights.allows(ADMIN, request.table, *ALL_KEYS)
+    may_write = permissions.allows(WRITE, request.table, *selected(request))
+    return may_write or permissions.allows(ADMIN, request.table, *ALL_KEYS)
 
 
-def may_replace(rights: Rights, request: Any) -> bool:
+def may_replace(permissions: Permissions, request: Any) -> bool:
     """Check a replacement of a table, whose counts tell which keys the table has."""
-    return may_back_up(rights, request) and rights.allows(WRITE, request.table, *ALL_KEYS)
+    return may_back_up(permissions, request) and permissions.allows(WRITE, request.table, *ALL_KEYS)
 
 
-def may_check(rights: Rights, request: Any) -> bool:
+def may_check(permissions: Permissions, request: Any) -> bool:
     """Check a Check, which needs the permissions of the write that it stands for."""
     if not request.keys:
-        return may_replace(rights, request)
+        return may_replace(permissions, request)
     table = request.table
-    return all(rights.allows(right, table, key) for key in request.keys for right in (READ, WRITE))
+    return all(
+        permissions.allows(permission, table, key)
+        for key in request.keys
+        for permission in (READ, WRITE)
+    )
 
 
-def may_see_table(rights: Rights, request: Any) -> bool:
+def may_see_table(permissions: Permissions, request: Any) -> bool:
     """Check a request for the history or the quota of one table, or of all visible tables."""
-    return not request.name or rights.concerns(request.name.encode())
+    return not request.name or permissions.concerns(request.name.encode())
 
 
-def may_back_up(rights: Rights, request: Any) -> bool:
+def may_back_up(permissions: Permissions, request: Any) -> bool:
     """Check a call that returns a whole table."""
-    return rights.allows(READ, request.table, *ALL_KEYS)
+    return permissions.allows(READ, request.table, *ALL_KEYS)
 
 
-def is_known(rights: Rights, request: Any) -> bool:
+def is_known(permissions: Permissions, request: Any) -> bool:
     """Allow a call that every subject may make."""
     return True
 
 
-def may_follow(rights: Rights, request: Any) -> bool:
+def may_follow(permissions: Permissions, request: Any) -> bool:
     """Check a request that only a follower cluster has a reason to make."""
-    return rights.allows_any_table(READ)
+    return permissions.allows_any_table(READ)
 
 
 # The count of a range would let a caller without read permission list keys by bisection. The write
@@ -138,8 +144,10 @@ def may_follow(rights: Rights, request: Any) -> bool:
 
 def is_unreadable_range(request: Any, context: Context) -> bool:
     """Return whether a write selects a range of keys that the caller may not read."""
-    rights = context.rights
-    return bool(request.range_end) and rights is not None and not may_read(rights, request)
+    permissions = context.permissions
+    return (
+        bool(request.range_end) and permissions is not None and not may_read(permissions, request)
+    )
 
 
 def call_delete(method: Method, request: Any, context: Context) -> Any:
@@ -160,8 +168,8 @@ async def call_touch(method: Method, request: Any, context: Context) -> Any:
 
 def call_txn(method: Method, request: Any, context: Context) -> Any:
     """Call Txn, without counting the unreadable ranges that it deletes."""
-    if context.rights is not None:
-        message = context.rights.without_unreadable_counts(request.table, request.message)
+    if context.permissions is not None:
+        message = context.permissions.without_unreadable_counts(request.table, request.message)
         if message is not request.message:
             request = method.decode(message)
     return method.handler(request, context)
@@ -171,16 +179,18 @@ READS = Rule(may_read, "read these keys")
 SELECTED_READS = Rule(may_watch, "read these keys")
 INCREMENTS = Rule(may_increment, "read and write this key")
 WHOLE_TABLE = Rule(may_back_up, "read the whole table")
-ALL_TABLES = Rule(lambda rights, _: rights.allows_all(READ), "read all tables")
+ALL_TABLES = Rule(lambda permissions, _: permissions.allows_all(READ), "read all tables")
 WHOLE_AT_POSITION = Rule(
-    lambda rights, request: may_back_up(rights, request.position), "read the whole table"
+    lambda permissions, request: may_back_up(permissions, request.position), "read the whole table"
 )
 REPLACES = Rule(may_replace, "read and write the whole table")
 TABLE_STATUS = Rule(may_see_table, "access this table")
 KNOWN = Rule(is_known, "do this")
 FOLLOWER = Rule(may_follow, "follow this cluster, which needs read permission on a whole table")
 TABLES = Rule(may_administer, "administer this table", is_act=True)
-NODE = Rule(lambda rights, _: rights.allows_all(ADMIN), "administer the node", is_act=True)
+NODE = Rule(
+    lambda permissions, _: permissions.allows_all(ADMIN), "administer the node", is_act=True
+)
 
 # Rules by method path. All other methods have the rule NODE. docs/security.md lists them all.
 RULES = {
@@ -231,7 +241,7 @@ RULES = {
     "/regatta.following.v1.Leader/Identify": KNOWN,
     "/regatta.following.v1.Leader/Locate": WHOLE_TABLE,
     "/regatta.following.v1.Leader/HandOver": Rule(
-        lambda rights, _: rights.allows_all(FAILOVER | ADMIN),
+        lambda permissions, _: permissions.allows_all(FAILOVER | ADMIN),
         "take over from this cluster, which needs the failover permission",
     ),
     "/regatta.following.v1.Leader/Copy": WHOLE_AT_POSITION,
@@ -295,25 +305,25 @@ class Authorizer:
         if token is not None:
             check_token(token, context)
         if self._access is not None:
-            context.rights = self._authorize(rule, request, context)
+            context.permissions = self._authorize(rule, request, context)
 
-    def _authorize(self, rule: Rule, request: Any, context: Context) -> Rights:
+    def _authorize(self, rule: Rule, request: Any, context: Context) -> Permissions:
         """Return the caller's permissions; raise an error if they do not allow the request."""
         assert self._access is not None
         header = context.metadata("authorization") or ""
-        rights = self._access.find(context.peer.common_name.encode(), header.encode("latin-1"))
-        if rights is None:
+        permissions = self._access.find(context.peer.common_name.encode(), header.encode("latin-1"))
+        if permissions is None:
             if context.peer.common_name and not header:
                 raise PermissionDenied(
                     f"no permissions are granted to the certificate name {context.peer.common_name}"
                 )
             token_in(header)
             raise Unauthenticated("Invalid token")
-        if not rule.allows(rights, request):
+        if not rule.allows(permissions, request):
             raise PermissionDenied(
-                f"{rights.subject} may not {rule.what}: the node's ACL file does not grant it"
+                f"{permissions.subject} may not {rule.what}: the node's ACL file does not grant it"
             )
-        return rights
+        return permissions
 
 
 def check_token(token: str, context: Context) -> None:

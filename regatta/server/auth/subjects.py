@@ -10,7 +10,7 @@ from regatta.base import limits
 from regatta.config.file_formats import FormatError, parse
 from regatta.config.flags import nearest, quoted, split_list
 from regatta.config.stray_characters import slip_in, slip_on
-from regatta.tables.kv._permissions import RIGHTS, Rights
+from regatta.tables.kv._permissions import PERMISSIONS, Permissions
 
 name_bytes_max = 64  # of a common name (RFC 5280); reader processes cannot forward longer ones
 HASH = re.compile(r"([0-9a-fA-F]{64})(?:\s+\*?-)?")  # sha256sum adds a hyphen
@@ -18,14 +18,14 @@ NO_TOKEN = sha256(b"").digest()
 SUBJECT_KEYS = ("cn", "token-sha256", "grants")
 GRANT_KEYS = ("rights", "table", "table-prefix", "key-prefix", "key-prefix-base64")
 
-Grant = tuple[int, bytes, bool, bytes]  # in the form that Rights accepts
+Grant = tuple[int, bytes, bool, bytes]  # in the form that Permissions accepts
 
 
 class Subjects(NamedTuple):
     """The permissions of all subjects, by certificate name and by token."""
 
-    names: dict[bytes, Rights]  # by the name in their certificates
-    tokens: dict[bytes, Rights]  # by the SHA-256 of their tokens
+    names: dict[bytes, Permissions]  # by the name in their certificates
+    tokens: dict[bytes, Permissions]  # by the SHA-256 of their tokens
     warnings: list[str]  # about values that are probably mistakes
 
 
@@ -37,11 +37,11 @@ def subjects_in(text: str) -> Subjects:
         names, hashes = texts(fields, "cn", subject), texts(fields, "token-sha256", subject)
         if not names and not hashes:
             raise FormatError(f"{subject}: missing cn or token-sha256 to identify the subject")
-        rights = Rights(subject, grants_of(fields, subject))
+        permissions = Permissions(subject, grants_of(fields, subject))
         for name in names:
-            add(found.names, name_of(name, subject), rights, f"cn {quoted(name)}")
+            add(found.names, name_of(name, subject), permissions, f"cn {quoted(name)}")
         for one in hashes:
-            add(found.tokens, hash_of(one, subject), rights, f"token-sha256 {one}")
+            add(found.tokens, hash_of(one, subject), permissions, f"token-sha256 {one}")
         found.warnings.extend(warnings_about(fields, subject))
     if not found.names and not found.tokens:
         raise FormatError("it defines no subjects")  # the file may be partially written
@@ -114,11 +114,11 @@ def hash_of(text: str, subject: str) -> bytes:
     return bytes.fromhex(found[1])
 
 
-def add(known: dict[bytes, Rights], key: bytes, rights: Rights, what: str) -> None:
+def add(known: dict[bytes, Permissions], key: bytes, permissions: Permissions, what: str) -> None:
     """Store the permissions of a name or hash, which must not belong to another subject."""
     if key in known:
-        raise FormatError(f"{what} belongs to both {known[key].subject} and {rights.subject}")
-    known[key] = rights
+        raise FormatError(f"{what} belongs to both {known[key].subject} and {permissions.subject}")
+    known[key] = permissions
 
 
 def grants_of(fields: Mapping[str, Any], subject: str) -> list[Grant]:
@@ -138,8 +138,8 @@ def grant_of(entry: Any, where: str) -> Grant:
     """Parse one grant. With no table it covers all tables; with no key prefix, all keys."""
     fields = checked(entry, GRANT_KEYS, where)
     names = [name for text in texts(fields, "rights", where) for name in split_list(text)]
-    if not names or not RIGHTS.keys() >= set(names):
-        raise FormatError(f"{where}: rights must be one or more of {', '.join(RIGHTS)}")
+    if not names or not PERMISSIONS.keys() >= set(names):
+        raise FormatError(f"{where}: rights must be one or more of {', '.join(PERMISSIONS)}")
     for one, other in (("table", "table-prefix"), ("key-prefix", "key-prefix-base64")):
         if one in fields and other in fields:
             raise FormatError(f"{where}: {one} and {other} are mutually exclusive")
@@ -149,7 +149,7 @@ def grant_of(entry: Any, where: str) -> Grant:
     if "failover" in names and (key_prefix or "table" in fields or "table-prefix" in fields):
         raise FormatError(f"{where}: failover applies to the whole cluster: give it its own grant")
     table = text_of(fields, "table", where) or text_of(fields, "table-prefix", where)
-    return sum(RIGHTS[name] for name in set(names)), table, "table" not in fields, key_prefix
+    return sum(PERMISSIONS[name] for name in set(names)), table, "table" not in fields, key_prefix
 
 
 def key_prefix_of(fields: Mapping[str, Any], where: str) -> bytes:

@@ -14,7 +14,7 @@ NEEDS_CERTIFICATE = (
     "not verify the same ones. To enable it, use an https:// address for --rest.address and set "
     "--rest.ca-filename to the same file as --api.ca-filename"
 )
-NEEDS_RIGHTS = (
+NEEDS_PERMISSIONS = (
     "the console is disabled: {reason}, and no permissions are configured. To enable it, start the "
     "node with an ACL file (--api.access-filename)"
 )
@@ -37,7 +37,7 @@ class ConsoleAuthorizer:
             return self._closed
         if not self._is_guarded and any(name in request.headers for name in FORWARDING):
             # A proxy was most likely set up for the metrics alone.
-            return NEEDS_RIGHTS.format(reason="this request came through a proxy")
+            return NEEDS_PERMISSIONS.format(reason="this request came through a proxy")
         return self._wanted.problem(request.get_extra_info("peercert"))
 
     def caller(self, request: web.BaseRequest) -> Peer:
@@ -57,9 +57,11 @@ def why_closed(settings: Settings, *, is_local: bool) -> str:
     if api.access_filename is not None:
         return ""
     if isinstance(api.address.where, Path):
-        return NEEDS_RIGHTS.format(reason="not every local user may access the API's Unix socket")
+        return NEEDS_PERMISSIONS.format(
+            reason="not every local user may access the API's Unix socket"
+        )
     if not is_local:
-        return NEEDS_RIGHTS.format(reason=f"other machines can reach {operators.address}")
+        return NEEDS_PERMISSIONS.format(reason=f"other machines can reach {operators.address}")
     return ""
 
 

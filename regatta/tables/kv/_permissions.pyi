@@ -1,14 +1,14 @@
 from collections.abc import Iterable
 from typing import Self, final
 
-RIGHTS: dict[str, int]
+PERMISSIONS: dict[str, int]
 """The permission names of the ACL file, with their bits."""
 
 def end_of(prefix: bytes) -> bytes:
     """Return the first key after all keys with *prefix*, or b"" if there is none."""
 
 @final
-class Rights:
+class Permissions:
     """The permissions of a subject: the union of its grants.
 
     A range is allowed if all keys that it can select are allowed. An empty range counts as *key*.
@@ -19,7 +19,7 @@ class Rights:
     @property
     def subject(self) -> str:
         """The subject's name."""
-    def allows(self, right: int, table: bytes, key: bytes, range_end: bytes = b"") -> bool:
+    def allows(self, permission: int, table: bytes, key: bytes, range_end: bytes = b"") -> bool:
         """Return whether the subject has a permission on all keys that a request selects."""
     def allows_txn(self, table: bytes, message: bytes) -> bool:
         """Return whether all comparisons and operations of an encoded TxnRequest are allowed."""
@@ -28,11 +28,11 @@ class Rights:
 
         Returns *message* itself if it has no such delete.
         """
-    def allows_any_table(self, right: int) -> bool:
+    def allows_any_table(self, permission: int) -> bool:
         """Return whether the subject has a permission on all keys of at least one table."""
-    def allows_all(self, right: int) -> bool:
+    def allows_all(self, permission: int) -> bool:
         """Return whether the subject has a permission on all keys of all tables."""
-    def key_prefixes(self, right: int, table: bytes) -> list[bytes]:
+    def key_prefixes(self, permission: int, table: bytes) -> list[bytes]:
         """Return the sorted key prefixes on which the subject has a permission, none in another."""
     def writes_any(self, table: bytes) -> bool:
         """Return whether the subject may write any key of a table."""
@@ -43,7 +43,7 @@ class Rights:
 class Access:
     """The permissions of all subjects, initially empty."""
 
-    def replace(self, names: dict[bytes, Rights], tokens: dict[bytes, Rights]) -> None:
+    def replace(self, names: dict[bytes, Permissions], tokens: dict[bytes, Permissions]) -> None:
         """Replace all permissions, which are keyed by certificate name and by token SHA-256."""
-    def find(self, name: bytes, authorization: bytes) -> Rights | None:
+    def find(self, name: bytes, authorization: bytes) -> Permissions | None:
         """Return the permissions of the header's token, else of the certificate *name*, or None."""

@@ -207,10 +207,10 @@ def test_unwritable_directory_prevents_startup(daemon: DiskDaemon, report: Repor
         pytest.skip("needs root and setpriv, to run as root without capabilities")
     daemon.disk.mkdir(mode=0o755)
     os.chown(daemon.disk, 65534, 65534)
-    without_rights = ("setpriv", "--inh-caps=-all", "--bounding-set=-all")
-    if subprocess.run([*without_rights, "true"]).returncode != 0:
+    without_permissions = ("setpriv", "--inh-caps=-all", "--bounding-set=-all")
+    if subprocess.run([*without_permissions, "true"]).returncode != 0:
         pytest.skip("needs permission to drop capabilities")
-    daemon.command_prefix = without_rights
+    daemon.command_prefix = without_permissions
     refusal = daemon.refusal()
     assert "Permission denied" in refusal
     os.chown(daemon.disk, 0, 0)

@@ -34,10 +34,10 @@ SCOPES = {
     "all": {},
 }
 SUBJECTS = {
-    f"{right}-{name}": [{"rights": right.split("+"), **scope}]
-    for right in ("read", "write", "read+write", "admin")
+    f"{permission}-{name}": [{"rights": permission.split("+"), **scope}]
+    for permission in ("read", "write", "read+write", "admin")
     for name, scope in SCOPES.items()
-    if (right, name) != ("admin", "keys")  # not a valid grant
+    if (permission, name) != ("admin", "keys")  # not a valid grant
 } | {"failover": [{"rights": "failover"}]}
 # The subjects that have a permission, as a pattern.
 HOLDERS = {

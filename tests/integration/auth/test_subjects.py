@@ -7,9 +7,9 @@ import pytest
 
 from regatta.config.file_formats import FormatError
 from regatta.server.auth.subjects import subjects_in
-from regatta.tables.kv._permissions import RIGHTS
+from regatta.tables.kv._permissions import PERMISSIONS
 
-READ, WRITE, ADMIN = (RIGHTS[name] for name in ("read", "write", "admin"))
+READ, WRITE, ADMIN = (PERMISSIONS[name] for name in ("read", "write", "admin"))
 HASH = sha256(b"token").hexdigest()
 
 GOOD = f"""
@@ -97,7 +97,10 @@ def test_documented_acl_file_is_valid() -> None:
     page = (Path(__file__).parents[3] / "docs/security.md").read_text()
     found = subjects_in(page.partition("```yaml\n")[2].partition("```")[0])
     assert found.names.keys() == {b"reports.example.com"}
-    assert {rights.subject for rights in found.tokens.values()} == {"billing", "operators"}
+    assert {permissions.subject for permissions in found.tokens.values()} == {
+        "billing",
+        "operators",
+    }
 
 
 @pytest.mark.parametrize(
@@ -128,7 +131,7 @@ def test_wildcard_in_common_name_causes_warning() -> None:
     assert subjects_in(GOOD).warnings == []
 
 
-def test_comma_separated_rights_and_sha256sum_output_are_accepted() -> None:
+def test_comma_separated_permissions_and_sha256sum_output_are_accepted() -> None:
     found = subjects_in(f"a:\n  token-sha256: {HASH}  -\n  grants:\n    - rights: read, write\n")
     assert found.tokens[sha256(b"token").digest()].allows(READ | WRITE, b"t", b"k", b"l")
 

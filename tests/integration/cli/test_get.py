@@ -87,8 +87,8 @@ def test_values_too_large_for_one_request_are_read(user: User, users: Table) -> 
 
 
 def test_keys_before_denied_key_are_printed(tmp_path: Path, certificate: Certificate) -> None:
-    rights = files.write_all(tmp_path / "access.yaml")
-    with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
+    permissions = files.write_all(tmp_path / "access.yaml")
+    with Daemon(tmp_path, certificate, f"--api.access-filename={permissions}") as node:
         operator, reader = (
             User(tmp_path, variables_of(node) | {"REGATTA_CLIENT_TOKEN": token})
             for token in ("operator", "reader")

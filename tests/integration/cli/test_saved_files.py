@@ -19,7 +19,7 @@ from regatta.config.token import read_token
 from regatta.server.auth.acl_file import read_subjects
 from regatta.server.net.served_certificate import validity
 from regatta.server.net.tls import tls_context
-from regatta.tables.kv._permissions import RIGHTS
+from regatta.tables.kv._permissions import PERMISSIONS
 from tests.unit.server.net.nodes import write_certificate
 
 Reader = Callable[[Path], Any]
@@ -52,9 +52,11 @@ def settings_in(path: Path) -> Any:
     return {name: values[name] for name in values.given}
 
 
-def rights_in(path: Path) -> Any:
-    rights = read_subjects(path).tokens[sha256(TOKEN.encode()).digest()]
-    return rights.subject, rights.allows(RIGHTS["read"], "größe".encode(), b"a", b"b")
+def permissions_in(path: Path) -> Any:
+    permissions = read_subjects(path).tokens[sha256(TOKEN.encode()).digest()]
+    return permissions.subject, permissions.allows(
+        PERMISSIONS["read"], "größe".encode(), b"a", b"b"
+    )
 
 
 def context_of(certificate: Path, key: Path) -> Any:
@@ -107,7 +109,7 @@ SAMPLES: dict[str, tuple[str, Reader, Any]] = {
     "rights": (
         f"# ours\nada:\n  token-sha256: {sha256(TOKEN.encode()).hexdigest()}\n"
         "  grants:\n    - rights: read\n      table: größe\n",
-        rights_in,
+        permissions_in,
         ("ada", True),
     ),
     "token": (f"{TOKEN}\n", lambda path: read_token(str(path), "--tables.token-filename"), TOKEN),

@@ -18,7 +18,7 @@ from tests.integration.console.requests import ask, names
 
 CA, OTHER_CA = "--api.ca-filename=ca.crt", "--rest.ca-filename=other.crt"
 SAME_CA = "--rest.ca-filename=./ca.crt"
-RIGHTS, HTTPS = "--api.access-filename=access.yaml", "--rest.address=https://127.0.0.1:1"
+PERMISSIONS, HTTPS = "--api.access-filename=access.yaml", "--rest.address=https://127.0.0.1:1"
 
 
 @pytest.mark.parametrize(
@@ -26,11 +26,11 @@ RIGHTS, HTTPS = "--api.access-filename=access.yaml", "--rest.address=https://127
     [
         ([], True, ""),
         ([], False, "other machines can reach"),
-        ([RIGHTS], False, ""),
+        ([PERMISSIONS], False, ""),
         (["--api.address=unix:///run/regatta.sock"], True, "Unix socket"),
-        (["--api.address=unix:///run/regatta.sock", RIGHTS], True, ""),
+        (["--api.address=unix:///run/regatta.sock", PERMISSIONS], True, ""),
         ([CA], True, "requires client certificates"),
-        ([CA, RIGHTS], True, "requires client certificates"),
+        ([CA, PERMISSIONS], True, "requires client certificates"),
         ([CA, HTTPS], True, "requires client certificates"),
         ([CA, HTTPS, OTHER_CA], True, "requires client certificates"),
         ([CA, HTTPS, SAME_CA], False, ""),
@@ -59,8 +59,8 @@ def test_remote_console_is_disabled_without_acl_file(stopped_daemon: Daemon) -> 
 def guarded(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
     """A node with the subjects of tests.integration.auth.files, and some tables."""
     directory = tmp_path_factory.mktemp("guarded")
-    rights = files.write_all(directory / "access.yaml")
-    flags = f"--api.access-filename={rights}", "--console.write"
+    permissions = files.write_all(directory / "access.yaml")
+    flags = f"--api.access-filename={permissions}", "--console.write"
     with Daemon(directory, certificate, *flags) as node, node.channel() as channel:
         for table in (b"orders", b"others", b"tmp"):
             for key in (b"eu/1", b"us/1"):
@@ -136,8 +136,8 @@ def test_client_certificates_authenticate_as_on_api_port(
     tmp_path: Path, clients: dict[str, Path]
 ) -> None:
     own, alice, bob = clients["node"], clients["alice"], clients["bob"]
-    rights = {"reader": subject([{"rights": "read", "table": "orders"}], cn="alice")}
-    access = files.write(tmp_path / "access.yaml", rights)
+    permissions = {"reader": subject([{"rights": "read", "table": "orders"}], cn="alice")}
+    access = files.write(tmp_path / "access.yaml", permissions)
     ca = own / "ca.crt"
     flags = f"--api.ca-filename={ca}", f"--rest.ca-filename={ca}", f"--api.access-filename={access}"
     with start(tmp_path, own, alice, *flags) as node:
@@ -155,8 +155,8 @@ def test_certificate_name_counts_only_if_signed_by_api_ca(
     (tmp_path / "operators").mkdir()
     operators = Authority(tmp_path / "operators")
     own, alice = clients["node"], operators.client("alice")
-    rights = {"reader": subject([{"rights": ["read", "admin"]}], "token", cn="alice")}
-    access = files.write(tmp_path / "access.yaml", rights)
+    permissions = {"reader": subject([{"rights": ["read", "admin"]}], "token", cn="alice")}
+    access = files.write(tmp_path / "access.yaml", permissions)
     ca = operators.directory / "ca.crt"
     flags = f"--rest.ca-filename={ca}", f"--api.access-filename={access}"
     with start(tmp_path, own, clients["alice"], *flags) as node:

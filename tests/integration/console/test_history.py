@@ -230,8 +230,8 @@ def test_restore_needs_a_key_and_both_revisions(node: Daemon, kv: KV) -> None:
 def guarded(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
     """A node with the subjects of tests.integration.auth.files."""
     directory = tmp_path_factory.mktemp("guarded")
-    rights = f"--api.access-filename={files.write_all(directory / 'access.yaml')}"
-    with Daemon(directory, certificate, rights, "--console.write") as node:
+    permissions = f"--api.access-filename={files.write_all(directory / 'access.yaml')}"
+    with Daemon(directory, certificate, permissions, "--console.write") as node:
         yield node
 
 

@@ -410,9 +410,9 @@ def test_table_is_created_on_empty_node(browser: Browser, stopped_daemon: Daemon
 def test_token_grants_access_according_to_acl(
     browser: Browser, tmp_path: Path, certificate: Certificate
 ) -> None:
-    rights = files.write_all(tmp_path / "access.yaml")
+    permissions = files.write_all(tmp_path / "access.yaml")
     with (
-        Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node,
+        Daemon(tmp_path, certificate, f"--api.access-filename={permissions}") as node,
         node.channel() as channel,
     ):
         for table in (b"orders", b"others"):

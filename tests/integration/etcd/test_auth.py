@@ -40,8 +40,8 @@ WATCH_DENIED = "rpc error: code = PermissionDenied desc = etcdserver: permission
 ALL = [{"rights": ["read", "write", "admin"]}]
 
 
-def on(key_prefix: str, *rights: str) -> dict[str, object]:
-    return {"rights": list(rights), "table": TABLE, "key-prefix": key_prefix}
+def on(key_prefix: str, *permissions: str) -> dict[str, object]:
+    return {"rights": list(permissions), "table": TABLE, "key-prefix": key_prefix}
 
 
 GRANTS: dict[str, list[Any]] = {

@@ -32,7 +32,7 @@ pytestmark = pytest.mark.long
 certificate = fixtures.certificate
 numbers = count()
 SECRET, LAST = b"Zq8#secret-K2w", b"the last value"
-RIGHTS = {"reader": ["read"], "admin": ["read", "write", "admin"]}
+PERMISSIONS = {"reader": ["read"], "admin": ["read", "write", "admin"]}
 READER = (("authorization", "Bearer reader"),)
 BACKUP, FOLLOW = "maintenance.v1.Maintenance/Backup", "regatta.following.v1.Leader/Follow"
 COPY, REPLICATE = "regatta.following.v1.Leader/Copy", "replication.v1.Log/Replicate"
@@ -46,7 +46,7 @@ def nodes(
     with etcd_site(tmp_path_factory.mktemp("nodes"), certificate) as site:
         subjects = {
             name: {"token-sha256": sha256(name.encode()).hexdigest(), "grants": [{"rights": one}]}
-            for name, one in RIGHTS.items()
+            for name, one in PERMISSIONS.items()
         }
         (path := site.directory / "acl.json").write_text(json.dumps(subjects))
         leader = site.started("leader", acl := f"--api.access-filename={path}")

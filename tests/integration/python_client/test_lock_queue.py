@@ -303,16 +303,16 @@ def test_subject_with_prefix_permission_can_wait_for_lock(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     long_name = "x" * 1000
-    (rights := tmp_path / "access.yaml").write_text(
+    (permissions := tmp_path / "access.yaml").write_text(
         f"app:\n  token-sha256: {hashlib.sha256(b'secret').hexdigest()}\n  grants:\n"
         "    - {rights: [read, write], table: locks, key-prefix: job}\n"
         f"    - {{rights: [read, write], table: locks, key-prefix: {long_name}}}\n"
         f"root:\n  token-sha256: {hashlib.sha256(b'root').hexdigest()}\n  grants:\n"
         "    - {rights: [read, write]}\n"
     )
-    rights.chmod(0o600)
+    permissions.chmod(0o600)
     with (
-        Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node,
+        Daemon(tmp_path, certificate, f"--api.access-filename={permissions}") as node,
         ThreadPoolExecutor(8) as pool,
         Client(**options(node), token="root") as root,
         Client(**options(node), token="secret") as db,

@@ -69,9 +69,9 @@ def test_expired_or_not_yet_valid_certificate_is_reported(
 
 @pytest.mark.long
 def test_client_authenticates_with_token(tmp_path: Path, certificate: Certificate) -> None:
-    rights = files.write_all(tmp_path / "access.yaml")
+    permissions = files.write_all(tmp_path / "access.yaml")
     ca = certificate.certificate_path
-    with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
+    with Daemon(tmp_path, certificate, f"--api.access-filename={permissions}") as node:
         address = f"https://localhost:{node.port}"
         assert reaches(address, ca=ca, token="operator")
         with Client(address, ca=ca, token="operator") as db:  # streaming calls send it, too

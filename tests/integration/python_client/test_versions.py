@@ -199,8 +199,8 @@ def test_old_node_restores_only_backups_without_ttls(
 def test_ttl_write_needs_no_read_permission_and_no_spare_operation(
     certificate: Certificate, tmp_path: Path
 ) -> None:
-    rights = files.write_all(tmp_path / "access.yaml")
-    flags = f"--api.access-filename={rights}", "--txn.max-operations=2"
+    permissions = files.write_all(tmp_path / "access.yaml")
+    flags = f"--api.access-filename={permissions}", "--txn.max-operations=2"
     with (
         Daemon(tmp_path, certificate, *flags) as node,
         client(certificate, node, token="operator") as operator,

@@ -81,8 +81,8 @@ def test_table_list_has_only_readable_tables_and_is_never_empty(site: Site) -> N
         "region": files.subject([{"rights": "read", "table": "open"}], "region"),
         "operator": files.subject(files.GRANTS["operator"], "operator"),
     }
-    rights = files.write(site.directory / "rights.yaml", subjects)
-    site.start(core := site.node("core", f"--api.access-filename={rights}"))
+    permissions = files.write(site.directory / "rights.yaml", subjects)
+    site.start(core := site.node("core", f"--api.access-filename={permissions}"))
     there = site.client(core, token="operator")
     follower = OriginalFollower(core, site.stack, "region")
     there.table("table").put("key", "1")

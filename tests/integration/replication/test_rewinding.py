@@ -226,10 +226,10 @@ def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, mo
     assert content(split.there, "table") == before
 
 
-@pytest.mark.parametrize("rights", [["read"], ["read", "failover"]])
-def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, rights):
+@pytest.mark.parametrize("permissions", [["read"], ["read", "failover"]])
+def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, permissions):
     subjects = {
-        "eu": files.subject([{"rights": one} for one in rights], "eu"),
+        "eu": files.subject([{"rights": one} for one in permissions], "eu"),
         "operator": files.subject(files.GRANTS["operator"], "operator"),
     }
     acl = f"--api.access-filename={files.write(site.directory / 'acl.yaml', subjects)}"
@@ -247,7 +247,7 @@ def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, rights
     wait_until(lambda: there.replication().is_replaced, "the news of the promotion")
     assert "was promoted to replace" in there.status().errors[0]
     assert "regatta_replication_replaced 1.0" in fetch(hub, "/metrics").text
-    if "failover" in rights:
+    if "failover" in permissions:
         with pytest.raises(FailedPrecondition, match="nothing was written"):
             there.table("table").put("key", "2")
     else:

@@ -307,8 +307,8 @@ def test_leader_needs_its_replication_files_only_for_a_switchover(site):
 
 
 def test_switchover_needs_permissions_in_both_clusters(site):
-    def acl(name, subject, *rights):
-        subjects = {subject: files.subject([{"rights": one} for one in rights], subject)}
+    def acl(name, subject, *permissions):
+        subjects = {subject: files.subject([{"rights": one} for one in permissions], subject)}
         subjects["operator"] = files.subject(files.GRANTS["operator"], "operator")
         return f"--api.access-filename={files.write(site.directory / f'{name}.yaml', subjects)}"
 

@@ -104,16 +104,16 @@ def run(directory: Path, kind: type, test: Callable[[Both], None]) -> None:
     """Call *test* in a thread, with a node that has an ACL file and checks host names."""
 
     async def scenario() -> None:
-        rights = AccessFile(files.write_all(directory / "acl.yaml"))
-        rights.read()
+        permissions = AccessFile(files.write_all(directory / "acl.yaml"))
+        permissions.read()
         async with nodes.engine_in(directory / "node") as engine:
-            methods = Authorizer(rights.access, {}).guarded(methods_of([KV(engine)]))
+            methods = Authorizer(permissions.access, {}).guarded(methods_of([KV(engine)]))
             ports, opened = [], []
             for is_native in (True, False):
                 wheel = TimerWheel()
                 router = Router(methods, wheel, Rest(methods, wheel, engine.revision_of))
                 handler = NativeRest(
-                    engine.handler(access=rights.access), router.rest.native_counts[0]
+                    engine.handler(access=permissions.access), router.rest.native_counts[0]
                 )
                 listener = await listen(
                     *("127.0.0.1", 0, None, handler if is_native else None, router.connection),

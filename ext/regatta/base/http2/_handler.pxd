@@ -16,7 +16,7 @@ cdef enum:
 cdef struct Caller:             # a client's permissions, cached by a handler; initially zero
     Buffer authorization        # the header for which they were looked up
     uint64_t version            # version of the permissions, 0 for none
-    void *rights                # borrowed from the handler
+    void *permissions           # borrowed from the handler
 
 cdef struct Reply:              # a unary response; the session owns the memory
     uint8_t *data               # the response message, without gRPC's five-byte prefix

@@ -11,13 +11,13 @@ cdef enum:
     FAILOVER = 8
 
 cdef struct Grant:              # permissions on a key range in one or more tables
-    int rights                  # sum of READ, WRITE, ADMIN and FAILOVER
+    int permissions             # sum of READ, WRITE, ADMIN and FAILOVER
     Slice table                 # the table's name
     bint is_prefix              # *table* is a prefix of table names
     Slice begin                 # the first key
     Slice end                   # the first key after the range; empty for no end
 
-cdef class Rights:
+cdef class Permissions:
     """The permissions of a subject: the union of its grants."""
     cdef readonly str subject
     cdef bytes author           # the subject, encoded
@@ -26,7 +26,7 @@ cdef class Rights:
     cdef size_t count
 
     # Return whether the subject has a permission on *key* and on all keys that a request selects.
-    cdef bint allow(self, int right, Slice table, Slice key, Slice range_end) noexcept nogil
+    cdef bint allow(self, int permission, Slice table, Slice key, Slice range_end) noexcept nogil
     # Return whether all comparisons and operations of a TxnRequest are allowed.
     cdef bint allow_txn(self, Slice table, Slice message) noexcept nogil
     cdef bint allow_operation(self, Slice table, Slice message) noexcept nogil
@@ -35,16 +35,18 @@ cdef class Rights:
 
 cdef class Access:
     """The permissions of all subjects."""
-    cdef dict names             # name in a client certificate to Rights
-    cdef dict tokens            # a token's SHA-256 to Rights
-    cdef dict headers           # cache: authorization header to Rights
+    cdef dict names             # name in a client certificate to Permissions
+    cdef dict tokens            # a token's SHA-256 to Permissions
+    cdef dict headers           # cache: authorization header to Permissions
     cdef uint64_t version       # incremented to invalidate the caches of sessions
 
-    # Return the Rights of a request's client, borrowed until the request ends; NULL if it has none.
-    cdef void *rights_of(self, const Reply *reply) noexcept nogil
+    # Return the Permissions of a request's client, borrowed until the request ends; NULL if it has
+    # none.
+    cdef void *permissions_of(self, const Reply *reply) noexcept nogil
     cdef int identify(self, const Reply *reply) except -1
     cpdef object find(self, bytes name, bytes authorization)
-    # Like the methods of Rights, for a request's client. False if the client has no Rights.
-    cdef bint allow(self, const Reply *reply, int right, Slice table, Slice key,
+    # Like the methods of Permissions, for a request's client. False if the client has no
+    # Permissions.
+    cdef bint allow(self, const Reply *reply, int permission, Slice table, Slice key,
                     Slice range_end) noexcept nogil
     cdef bint allow_txn(self, const Reply *reply, Slice table, Slice message) noexcept nogil

@@ -19,7 +19,7 @@ from regatta.tables.kv._write_request cimport slice_of
 from regatta.base import limits
 from regatta.base.tokens import secret_in
 
-RIGHTS = {"read": READ, "write": WRITE, "admin": ADMIN, "failover": FAILOVER}
+PERMISSIONS = {"read": READ, "write": WRITE, "admin": ADMIN, "failover": FAILOVER}
 
 cdef enum:
     COUNT_FIELD = 5             # field of RequestOp.DeleteRange
@@ -46,16 +46,16 @@ cdef inline bint ends_before(Slice range_end, Slice key) noexcept nogil:
     return order(range_end, key) <= 0
 
 
-cdef bint writes_to(Rights rights, Slice table) noexcept nogil:
+cdef bint writes_to(Permissions permissions, Slice table) noexcept nogil:
     """Return whether a subject may write any key of a table."""
     cdef size_t i
-    for i in range(rights.count):
-        if rights.grants[i].rights & WRITE and is_about(&rights.grants[i], table):
+    for i in range(permissions.count):
+        if permissions.grants[i].permissions & WRITE and is_about(&permissions.grants[i], table):
             return True
     return False
 
 
-cdef bint next_unreadable_count(Rights rights, Slice table, Slice *rest,
+cdef bint next_unreadable_count(Permissions permissions, Slice table, Slice *rest,
                                 Slice *found) noexcept nogil:
     """Find the next delete in a TxnRequest that counts a range which the subject may not read."""
     cdef Operation operation
@@ -65,7 +65,7 @@ cdef bint next_unreadable_count(Rights rights, Slice table, Slice *rest,
                 and TXN_COMPARE_FIELD + 1 < field.number <= TXN_FAILURE_FIELD + 1
                 and operation_decode(field.bytes, &operation) == 0
                 and operation.type == OP_DELETE and operation.count and operation.range_end.size
-                and not rights.allow(READ, table, operation.key, operation.range_end)):
+                and not permissions.allow(READ, table, operation.key, operation.range_end)):
             found[0] = field.bytes
             return True
     return False
@@ -96,34 +96,34 @@ def end_of(bytes prefix not None):
 
 
 @cython.final
-cdef class Rights:
+cdef class Permissions:
 
     def __cinit__(self, str subject not None, object grants):
         cdef bytes table, key_prefix, end
-        cdef int rights
+        cdef int permissions
         cdef bint is_prefix
         cdef list in_order = sorted(grants, key=lambda grant: grant[3])
         self.subject, self.author, self.texts = subject, subject.encode(errors="replace"), []
         self.grants = <Grant *>calloc(max(len(in_order), 1), sizeof(Grant))
         if self.grants == NULL:
             raise MemoryError
-        for rights, table, is_prefix, key_prefix in in_order:
+        for permissions, table, is_prefix, key_prefix in in_order:
             end = end_of(key_prefix)
             self.texts.append((table, key_prefix, end))
             self.grants[self.count] = [
-                rights, slice_of(table), is_prefix, slice_of(key_prefix), slice_of(end)]
+                permissions, slice_of(table), is_prefix, slice_of(key_prefix), slice_of(end)]
             self.count += 1
 
     def __dealloc__(self):
         free(self.grants)
 
-    cdef bint allow(self, int right, Slice table, Slice key, Slice range_end) noexcept nogil:
+    cdef bint allow(self, int permission, Slice table, Slice key, Slice range_end) noexcept nogil:
         cdef const Grant *grant
         cdef Slice covered = key if key.size else ZERO      # the range is allowed up to this key
         cdef size_t i
         for i in range(self.count):
             grant = &self.grants[i]
-            if not grant.rights & right or not is_about(grant, table):
+            if not grant.permissions & permission or not is_about(grant, table):
                 continue
             if order(grant.begin, covered) > 0:
                 return False    # all further grants begin later, so there is a gap
@@ -172,9 +172,9 @@ cdef class Rights:
                 return True
         return False
 
-    def allows(self, int right, bytes table not None, bytes key not None,
+    def allows(self, int permission, bytes table not None, bytes key not None,
                bytes range_end not None=b""):
-        return self.allow(right, slice_of(table), slice_of(key), slice_of(range_end))
+        return self.allow(permission, slice_of(table), slice_of(key), slice_of(range_end))
 
     def allows_txn(self, bytes table not None, bytes message not None):
         return self.allow_txn(slice_of(table), slice_of(message))
@@ -190,26 +190,27 @@ cdef class Rights:
             clear_count(operation)
         return bytes(copy)
 
-    def allows_any_table(self, int right):
+    def allows_any_table(self, int permission):
         cdef size_t i
         for i in range(self.count):
-            if self.grants[i].rights & right and self.grants[i].begin.size == 0:
+            if self.grants[i].permissions & permission and self.grants[i].begin.size == 0:
                 return True
         return False
 
-    def allows_all(self, int right):
+    def allows_all(self, int permission):
         cdef size_t i
         for i in range(self.count):
-            if (self.grants[i].rights & right and self.grants[i].is_prefix
+            if (self.grants[i].permissions & permission and self.grants[i].is_prefix
                     and self.grants[i].table.size == 0 and self.grants[i].begin.size == 0):
                 return True
         return False
 
-    def key_prefixes(self, int right, bytes table not None):
+    def key_prefixes(self, int permission, bytes table not None):
         cdef list found = []
         cdef size_t i
         for i in range(self.count):
-            if self.grants[i].rights & right and is_about(&self.grants[i], slice_of(table)):
+            if (self.grants[i].permissions & permission
+                    and is_about(&self.grants[i], slice_of(table))):
                 _, prefix, _ = self.texts[i]
                 if not prefix.startswith(tuple(found)):
                     found.append(prefix)
@@ -229,7 +230,7 @@ cdef class Access:
         self.names, self.tokens, self.headers, self.version = {}, {}, {}, 1
 
     def replace(self, dict names not None, dict tokens not None):
-        self.version += 1       # must happen before any Rights are freed
+        self.version += 1       # must happen before any Permissions are freed
         self.names, self.tokens, self.headers = names, tokens, {}
 
     cpdef object find(self, bytes name, bytes authorization):
@@ -243,39 +244,41 @@ cdef class Access:
                 self.headers[authorization] = found
         return self.names.get(name) if found is None and name else found
 
-    cdef void *rights_of(self, const Reply *reply) noexcept nogil:
+    cdef void *permissions_of(self, const Reply *reply) noexcept nogil:
         cdef Caller *caller = &(<Responder>reply.responder).caller
         cdef size_t size = reply.authorization_size
         if (caller.version != self.version or caller.authorization.size != size
                 or (size and memcmp(caller.authorization.data, reply.authorization, size) != 0)):
             with gil:
                 self.identify(reply)
-        return caller.rights
+        return caller.permissions
 
     cdef int identify(self, const Reply *reply) except -1:
         """Look up the permissions of a request's client, and cache them in its connection."""
         cdef Responder responder = <Responder>reply.responder
         cdef Caller *caller = &responder.caller
         cdef size_t size = reply.authorization_size
-        cdef Rights found
-        caller.version, caller.rights, caller.authorization.size = 0, NULL, 0
+        cdef Permissions found
+        caller.version, caller.permissions, caller.authorization.size = 0, NULL, 0
         if size > <size_t>authorization_bytes_max:
             return 0            # long headers are not cached, and the router checks them each time
         found = self.find(responder.client_name, reply.authorization[:size])
         if buffer_append(&caller.authorization, reply.authorization, size) == 0:
             caller.version = self.version
         if found is not None:
-            caller.rights = <void *>found
+            caller.permissions = <void *>found
         return 0
 
-    cdef bint allow(self, const Reply *reply, int right, Slice table, Slice key,
+    cdef bint allow(self, const Reply *reply, int permission, Slice table, Slice key,
                     Slice range_end) noexcept nogil:
-        cdef void *rights = self.rights_of(reply)
-        return rights != NULL and (<Rights>rights).allow(right, table, key, range_end)
+        cdef void *permissions = self.permissions_of(reply)
+        return permissions != NULL and (<Permissions>permissions).allow(permission, table, key,
+                                                                        range_end)
 
     cdef bint allow_txn(self, const Reply *reply, Slice table, Slice message) noexcept nogil:
-        cdef void *rights = self.rights_of(reply)
+        cdef void *permissions = self.permissions_of(reply)
         cdef Slice operation
         # The router clears the counts that the client may not see.
-        return (rights != NULL and (<Rights>rights).allow_txn(table, message)
-                and not next_unreadable_count(<Rights>rights, table, &message, &operation))
+        return (permissions != NULL and (<Permissions>permissions).allow_txn(table, message)
+                and not next_unreadable_count(<Permissions>permissions, table, &message,
+                                              &operation))

@@ -24,7 +24,7 @@ from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
 from regatta.cluster.replica._pending cimport OVER, WAITS, BUSY, NO_ROOM, Backlog, PendingWrite
 from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
-from regatta.tables.kv._permissions cimport READ, WRITE, Access, Rights
+from regatta.tables.kv._permissions cimport READ, WRITE, Access, Permissions
 from regatta.tables.kv._work cimport WORK_SINGLE_US, txn_work_us
 from regatta.tables.kv._write_request cimport (
     WRITE_DELETE, WRITE_INCREMENT, WRITE_INCREMENT_WITH_TTL, WRITE_PUT, WRITE_TOUCH, WRITE_TXN,
@@ -373,7 +373,7 @@ cdef class WriteHandler(NativeHandler):
 
     cdef inline bytes author_for(self, const Write *write, const Reply *reply):
         """Return the author of a write that is allowed."""
-        cdef bytes subject = b"" if self.access is None else (<Rights>self.access.rights_of(reply)).author
+        cdef bytes subject = b"" if self.access is None else (<Permissions>self.access.permissions_of(reply)).author
         if write.forwarded_for.size or write.forwarded_by.size:
             return author_of(subject, bytes_of(write.forwarded_for), bytes_of(write.forwarded_by))
         return subject

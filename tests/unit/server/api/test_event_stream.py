@@ -352,8 +352,8 @@ def test_shutdown_sends_reconnect_event(
 
 
 def test_watch_needs_read_permission(tmp_path: Path, certificate: Certificate) -> None:
-    rights = write_all(tmp_path / "access.yaml")
-    with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
+    permissions = write_all(tmp_path / "access.yaml")
+    with Daemon(tmp_path, certificate, f"--api.access-filename={permissions}") as node:
         with node.channel() as channel:
             request = PutRequest(table=b"orders", key=b"eu/1")
             KV(channel).put(request, metadata=[("authorization", "Bearer operator")])

@@ -9,10 +9,10 @@ from hypothesis import given, settings, strategies as st
 
 from regatta.pb.mvcc_pb2 import Compare, RequestOp
 from regatta.pb.regatta_pb2 import TxnRequest
-from regatta.tables.kv._permissions import RIGHTS, Access, Rights, end_of
+from regatta.tables.kv._permissions import PERMISSIONS, Access, Permissions, end_of
 from testing.selection import examples
 
-READ, WRITE, ADMIN = (RIGHTS[name] for name in ("read", "write", "admin"))
+READ, WRITE, ADMIN = (PERMISSIONS[name] for name in ("read", "write", "admin"))
 ALPHABET = b"\x00a\xff"
 # The ranges and prefixes below are at most two bytes long, so any gap between them begins with one
 # of these keys.
@@ -40,13 +40,13 @@ def selected(key: bytes, end: bytes) -> set[bytes]:
 
 
 def is_allowed(
-    given_: Iterable[Grant], right: int, table: bytes, key: bytes, end: bytes = b""
+    given_: Iterable[Grant], permission: int, table: bytes, key: bytes, end: bytes = b""
 ) -> bool:
     """Return whether each selected key is covered by a grant."""
     starts = [
         prefix
-        for rights, name, is_prefix, prefix in given_
-        if rights & right and (table.startswith(name) if is_prefix else table == name)
+        for permissions, name, is_prefix, prefix in given_
+        if permissions & permission and (table.startswith(name) if is_prefix else table == name)
     ]
     return all(any(one.startswith(start) for start in starts) for one in selected(key, end))
 
@@ -55,11 +55,13 @@ def is_allowed(
 @settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=5), st.sampled_from([READ, WRITE, ADMIN]), tables, keys, ends)
 def test_range_is_allowed_if_all_its_keys_are(
-    given_: list[Grant], right: int, table: bytes, key: bytes, end: bytes
+    given_: list[Grant], permission: int, table: bytes, key: bytes, end: bytes
 ) -> None:
-    rights = Rights("somebody", given_)
-    assert rights.allows(right, table, key, end) == is_allowed(given_, right, table, key, end)
-    assert rights.concerns(table) == any(
+    permissions = Permissions("somebody", given_)
+    assert permissions.allows(permission, table, key, end) == is_allowed(
+        given_, permission, table, key, end
+    )
+    assert permissions.concerns(table) == any(
         table.startswith(name) if is_prefix else table == name for _, name, is_prefix, _ in given_
     )
 
@@ -106,20 +108,24 @@ def needed(txn: TxnRequest) -> Iterable[tuple[int, bytes, bytes]]:
 @settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=4), txns)
 def test_transaction_is_allowed_if_all_its_parts_are(given_: list[Grant], txn: TxnRequest) -> None:
-    rights = Rights("somebody", given_)
-    expected = rights.concerns(txn.table) and all(
-        is_allowed(given_, right, txn.table, key, end) for right, key, end in needed(txn)
+    permissions = Permissions("somebody", given_)
+    expected = permissions.concerns(txn.table) and all(
+        is_allowed(given_, permission, txn.table, key, end) for permission, key, end in needed(txn)
     )
     if RequestOp() in (*txn.success, *txn.failure):  # it makes the transaction a write
-        expected &= Rights("writer", [one for one in given_ if one[0] & WRITE]).concerns(txn.table)
-    assert rights.allows_txn(txn.table, txn.SerializeToString()) == expected
+        expected &= Permissions("writer", [one for one in given_ if one[0] & WRITE]).concerns(
+            txn.table
+        )
+    assert permissions.allows_txn(txn.table, txn.SerializeToString()) == expected
 
 
 @pytest.mark.long
 @settings(max_examples=examples(500))
 @given(st.lists(grants, max_size=4), txns)
 def test_only_counts_of_unreadable_ranges_are_cleared(given_: list[Grant], txn: TxnRequest) -> None:
-    found = Rights("somebody", given_).without_unreadable_counts(txn.table, txn.SerializeToString())
+    found = Permissions("somebody", given_).without_unreadable_counts(
+        txn.table, txn.SerializeToString()
+    )
     for operation in (*txn.success, *txn.failure):
         one = operation.request_delete_range
         if one.range_end and not is_allowed(given_, READ, txn.table, one.key, one.range_end):
@@ -137,7 +143,7 @@ def test_count_is_cleared_in_any_encoding() -> None:
     operation = nested(b"\x1a", b"\x28\x01" + padded) + nested(b"\x1a", bounds)
     message = nested(b"\x1a", operation)
     assert TxnRequest.FromString(message).success[0].request_delete_range.count
-    found = Rights("somebody", []).without_unreadable_counts(b"a", message)
+    found = Permissions("somebody", []).without_unreadable_counts(b"a", message)
     assert (
         TxnRequest.FromString(found).success[0].request_delete_range.SerializeToString() == bounds
     )
@@ -157,7 +163,7 @@ def test_allows_all_requires_unrestricted_grant() -> None:
         ((READ, b"", False, b""), False),
         ((READ, b"a", True, b""), False),
     ):
-        assert Rights("somebody", [grant]).allows_all(READ) == expected, grant
+        assert Permissions("somebody", [grant]).allows_all(READ) == expected, grant
 
 
 @pytest.mark.parametrize(
@@ -177,7 +183,7 @@ def test_allows_all_requires_unrestricted_grant() -> None:
 )
 def test_known_token_takes_precedence_over_certificate(header: bytes, expected: str) -> None:
     access = Access()
-    by_token, by_name = Rights("by token", []), Rights("by name", [])
+    by_token, by_name = Permissions("by token", []), Permissions("by name", [])
     hashes = {sha256(b"token").digest(): by_token, sha256(b"a" * 2000).digest(): by_token}
     access.replace({b"name": by_name, b"": by_token}, hashes)
     found = access.find(b"name", header)
