@@ -198,7 +198,7 @@ class Node:
         """Wait for snapshots, other nodes and topics, so that clients find current data."""
         if peers is not None:
             report = partial(self._view.wait, self._log)
-            await engine.peers.wait_for_copies(report, is_member=self._replica is not None)
+            await engine.peers.wait_for_transfers(report, is_member=self._replica is not None)
             self._view.wait_for_others()
             if await engine.peers.catch_up():
                 engine.expirer.note_caught_up()

@@ -2,7 +2,7 @@ from typing import NamedTuple
 
 from regatta.storage._env import Environment
 
-class CopyState(NamedTuple):
+class TransferState(NamedTuple):
     """The progress of a snapshot transfer from another node."""
 
     group: int
@@ -13,8 +13,8 @@ class CopyState(NamedTuple):
     byte_count: int  # size of the records received so far
     last: bytes  # the last key received
 
-def copies(environment: Environment) -> list[CopyState]:
-    """Return a CopyState for each incoming snapshot transfer.
+def stored_transfers(environment: Environment) -> list[TransferState]:
+    """Return a TransferState for each incoming snapshot transfer.
 
     Raises DataLoss if a record is damaged.
     """

@@ -5,7 +5,7 @@ from regatta.storage._comparisons import Comparisons
 from regatta.storage._durable import DurableCount
 from regatta.storage._writer_thread import BatchWriter
 
-copy_of: int  # OR with a group id: the group under which snapshot chunk results are reported
+transfer_of: int  # OR with a group id: the group under which snapshot chunk results are reported
 staged_of: int  # OR with a group id: the transfer of the group's staged table
 stopped: int  # likewise, for an entry with an unknown command and all work after it
 step_key_bytes: int  # a step counts a larger record as several keys
@@ -41,7 +41,7 @@ class StateMachine(BatchWriter):
     def add_chunk(self, group: int, chunk: bytes) -> None:
         """Queue a snapshot chunk for the group's table; `_snapshot_transfer.pxd` has the format.
 
-        The result, the progress of the transfer, is reported for the group `copy_of` | *group*.
+        The result, the progress of the transfer, is reported for the group `transfer_of` | *group*.
         """
     def install(
         self, group: int, index: int, term: int, membership: bytes, sources: bytes = b""
@@ -51,7 +51,7 @@ class StateMachine(BatchWriter):
         *membership* is an encoded ConfState. *sources* is an encoded Command: a sequence with the
         position of each topic. It produces one result.
         """
-    def end_copy(self, group: int) -> None:
+    def end_transfer(self, group: int) -> None:
         """Delete the record of a snapshot transfer, and its keys unless installed. No result."""
     def keep_history(self, by_default: bool) -> None:
         """Set whether tables without a retention of their own have history. Call before `run`."""

@@ -23,7 +23,7 @@ from regatta.storage._logical_sizes import measure_tables
 from regatta.storage._migration import update_catalogue
 from regatta.storage._raftlog import GroupState, RaftLog
 from regatta.storage._read_snapshot import ReadSnapshot
-from regatta.storage._snapshot_transfer import CopyState, copies
+from regatta.storage._snapshot_transfer import TransferState, stored_transfers
 from regatta.storage.checkpoint import file_name as checkpoint_name, restore
 from regatta.storage.crash import CrashReport, check_after_crash
 
@@ -101,32 +101,36 @@ def open_stores(log_dir: Path, data_dir: Path, *, report_signals: bool = False) 
         join(log, data)
         update_catalogue(data)
         measure_tables(data)
-        for copy in copies(data):
-            if copy.is_installed:
-                reset_log_to_copy(log, copy)
+        for transfer in stored_transfers(data):
+            if transfer.is_installed:
+                reset_log_to_snapshot(log, transfer)
         undo.pop_all()
     return Stores(log, data, locks, report)
 
 
-def reset_log_to_copy(log: Environment, copy: CopyState) -> None:
+def reset_log_to_snapshot(log: Environment, transfer: TransferState) -> None:
     """Reset a group's log to the index of the snapshot that has replaced its table.
 
     This recovers from a crash between the replacement and the reset that normally follows.
     """
     writer = RaftLog(log, -1)
-    state = writer.states().get(copy.group, GroupState(0))
-    if state.compacted_index >= copy.applied_index:
+    state = writer.states().get(transfer.group, GroupState(0))
+    if state.compacted_index >= transfer.applied_index:
         return  # the log was reset
-    if writer.last_index(copy.group) >= copy.applied_index:
-        (entry,) = writer.read(copy.group, copy.applied_index, copy.applied_index + 1, 0)
-        if entry.term == copy.applied_term:
+    if writer.last_index(transfer.group) >= transfer.applied_index:
+        (entry,) = writer.read(
+            transfer.group, transfer.applied_index, transfer.applied_index + 1, 0
+        )
+        if entry.term == transfer.applied_term:
             return  # the log includes the snapshot's last entry
-    group = writer.group(copy.group, state)
+    group = writer.group(transfer.group, state)
     vote = (
-        state.vote if state.term >= copy.applied_term else 0
+        state.vote if state.term >= transfer.applied_term else 0
     )  # votes are only sent once their term is durable
-    group.set_hard_state(HardState(max(state.term, copy.applied_term), vote, copy.applied_index))
-    group.reset(copy.applied_index, copy.applied_term)
+    group.set_hard_state(
+        HardState(max(state.term, transfer.applied_term), vote, transfer.applied_index)
+    )
+    group.reset(transfer.applied_index, transfer.applied_term)
     writer.close()
     writer.run()
     RaftLog(log, -1).replay()

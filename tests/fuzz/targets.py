@@ -38,7 +38,7 @@ from regatta.server.api.tables import TablesService
 from regatta.server.api.timeouts import TimerWheel
 from regatta.storage import RaftLog, ReadSnapshot, StateMachine, journal
 from regatta.storage._env import Environment
-from regatta.storage._snapshot_transfer import copies
+from regatta.storage._snapshot_transfer import stored_transfers
 from regatta.storage.opening import open_stores
 from regatta.tables.backups import snappy_frames as frames
 from regatta.tables.backups.backup_stream import RecordReader
@@ -353,7 +353,7 @@ def chunks(directory: Path) -> Iterator[Run]:
         index = 0 if code else int.from_bytes(result[:8], "big") % (1 << 62)
         if chance.random() < 0.002:
             applier.check_counts()
-            copies(applier.environment)
+            stored_transfers(applier.environment)
 
     yield run
     applier.check_counts()

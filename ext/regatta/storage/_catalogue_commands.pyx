@@ -31,8 +31,8 @@ from regatta.storage._restoring cimport (
     RESTORE_ID_SIZE, in_slot, restoring_drop, restoring_drop_all, restoring_load, restoring_remove,
 )
 from regatta.storage._snapshot_transfer cimport (
-    COPY_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, TABLE_IS_HIDDEN, CatalogueHead, Copy,
-    TableHead, catalogue_has, copy_store, table_next_in,
+    TRANSFER_INSTALLED, MEMBERS_RECORD, ROLE_RECORD, TABLE_IS_AWAITED, TABLE_IS_HIDDEN,
+    CatalogueHead, Transfer, TableHead, catalogue_has, transfer_store, table_next_in,
 )
 from regatta.storage._staging cimport staging_begin, staging_end
 from regatta.storage._table_sizes cimport empty_table
@@ -377,7 +377,7 @@ cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
     cdef size_t size = <size_t>item.size - item.entry_kind
     cdef CatalogueHead head
     cdef CachedGroup *slot = NULL
-    cdef Copy copy
+    cdef Transfer transfer
     cdef int code = counters_need(tables, txn)
     if code != 0:
         return code
@@ -399,9 +399,9 @@ cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
     slot.group.membership_size = item.entry_kind
     memcpy(slot.group.membership, item_data(item), item.entry_kind)
     group_changed(&tables.groups, slot)
-    memset(&copy, 0, sizeof(copy))
-    copy.index, copy.term, copy.state = item.index, item.term, COPY_INSTALLED
-    return copy_store(txn, tables.meta, META_GROUP, &copy)
+    memset(&transfer, 0, sizeof(transfer))
+    transfer.index, transfer.term, transfer.state = item.index, item.term, TRANSFER_INSTALLED
+    return transfer_store(txn, tables.meta, META_GROUP, &transfer)
 
 
 cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size) noexcept nogil:

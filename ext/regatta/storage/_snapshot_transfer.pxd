@@ -16,9 +16,9 @@ from regatta.storage._replay cimport Part
 from regatta.storage._table_sizes cimport Table
 
 cdef enum:
-    COPY_BEGUN = 0
-    COPY_COMPLETE = 1
-    COPY_INSTALLED = 2          # it has replaced the table; the log is not yet reset to its index
+    TRANSFER_BEGUN = 0
+    TRANSFER_COMPLETE = 1
+    TRANSFER_INSTALLED = 2      # it has replaced the table; the log is not yet reset to its index
 
     # Distinct from LMDB's codes.
     CHUNK_MALFORMED = -13
@@ -50,7 +50,7 @@ cdef struct EntryHead:          # followed by the command, then its marks
     uint32_t command_size
     uint32_t marks_size
 
-cdef struct Copy:
+cdef struct Transfer:
     uint64_t index              # index and term of the last entry that the snapshot includes
     uint64_t term
     uint64_t closed_index       # as in the catalogue's record of the table
@@ -77,16 +77,19 @@ cdef struct TableHead:          # little-endian; the name follows
 cdef bint table_next_in(const uint8_t **at, size_t *size, TableHead *head, Slice *name) noexcept nogil
 cdef bint catalogue_has(const uint8_t *at, size_t size, uint64_t group) noexcept nogil
 
-cdef int copy_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Copy *copy) noexcept nogil
-cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy) noexcept nogil
-cdef int copy_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
+cdef int transfer_load(MDB_txn *txn, MDB_dbi meta, uint64_t group,
+                       Transfer *transfer) noexcept nogil
+cdef int transfer_store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
+                        const Transfer *transfer) noexcept nogil
+cdef int transfer_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
 
-cdef inline bint copy_is_complete(const Copy *copy, uint64_t index) noexcept nogil:
-    return copy.state == COPY_COMPLETE and copy.index == index
+cdef inline bint transfer_is_complete(const Transfer *transfer, uint64_t index) noexcept nogil:
+    return transfer.state == TRANSFER_COMPLETE and transfer.index == index
 
 # Return whether a chunk is the first of a transfer.
 cdef bint chunk_is_first(Slice chunk) noexcept nogil
-# Add a chunk to a snapshot; the caller stores *copy* afterwards.
-cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice chunk) noexcept nogil
+# Add a chunk to a snapshot; the caller stores *transfer* afterwards.
+cdef int transfer_add_chunk(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Transfer *transfer,
+                            Slice chunk) noexcept nogil
 # Apply the entries of a chunk to the part of the table received so far.
 cdef int replay_chunk(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil

@@ -26,7 +26,7 @@ cdef enum:
     KEY_SIZE = 9
     RECORD_SIZE_MAX = 2048      # with the longest key
 
-cdef struct CopyRecord:         # little-endian; the StoredSizes and the last key follow
+cdef struct TransferRecord:     # little-endian; the StoredSizes and the last key follow
     uint32_t checksum           # covers the key and everything after this field
     uint16_t state
     uint16_t size_words         # of the StoredSizes, in units of 8 bytes; since format 16
@@ -37,7 +37,7 @@ cdef struct CopyRecord:         # little-endian; the StoredSizes and the last ke
     uint8_t[INCARNATION_SIZE] incarnation
 
 
-class CopyState(NamedTuple):
+class TransferState(NamedTuple):
     """The progress of a snapshot transfer. See the stub."""
 
     group: int
@@ -55,16 +55,17 @@ cdef inline void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogi
     key.mv_data, key.mv_size = room, KEY_SIZE
 
 
-cdef int copy_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Copy *copy) noexcept nogil:
+cdef int transfer_load(MDB_txn *txn, MDB_dbi meta, uint64_t group,
+                       Transfer *transfer) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key, value
     _key(room, group, &key)
     cdef int code = get(txn, meta, &key, &value)
-    return _parse(&key, &value, copy) if code == 0 else code
+    return _parse(&key, &value, transfer) if code == 0 else code
 
 
-cdef int _parse(const MDB_val *key, const MDB_val *value, Copy *copy) noexcept nogil:
-    cdef CopyRecord record
+cdef int _parse(const MDB_val *key, const MDB_val *value, Transfer *transfer) noexcept nogil:
+    cdef TransferRecord record
     cdef const uint8_t *content = <const uint8_t *>value.mv_data
     if value.mv_size < sizeof(record) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
@@ -72,36 +73,37 @@ cdef int _parse(const MDB_val *key, const MDB_val *value, Copy *copy) noexcept n
     cdef size_t last_at = sizeof(record) + 8 * <size_t>record.size_words
     if not (is_sizes_length(last_at - sizeof(record)) and last_at <= value.mv_size <= last_at + USER_KEY_MAX):
         return CATALOGUE_DAMAGED
-    copy.index, copy.term, copy.closed_index = record.index, record.term, record.closed_index
-    copy.table = table_read(record.table, content + sizeof(record), last_at - sizeof(record))
-    copy.state = record.state
-    memcpy(copy.incarnation, record.incarnation, INCARNATION_SIZE)
-    copy.last_size = <uint32_t>(value.mv_size - last_at)
-    memcpy(copy.last, content + last_at, copy.last_size)
+    transfer.index, transfer.term, transfer.closed_index = record.index, record.term, record.closed_index
+    transfer.table = table_read(record.table, content + sizeof(record), last_at - sizeof(record))
+    transfer.state = record.state
+    memcpy(transfer.incarnation, record.incarnation, INCARNATION_SIZE)
+    transfer.last_size = <uint32_t>(value.mv_size - last_at)
+    memcpy(transfer.last, content + last_at, transfer.last_size)
     return 0
 
 
-cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy) noexcept nogil:
+cdef int transfer_store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
+                        const Transfer *transfer) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef uint8_t[RECORD_SIZE_MAX] content
-    cdef CopyRecord record
+    cdef TransferRecord record
     cdef MDB_val key, value
     _key(room, group, &key)
-    cdef size_t last_at = sizeof(record) + sizes_write(&copy.table, content + sizeof(record))
-    record.checksum, record.state = 0, <uint16_t>copy.state
+    cdef size_t last_at = sizeof(record) + sizes_write(&transfer.table, content + sizeof(record))
+    record.checksum, record.state = 0, <uint16_t>transfer.state
     record.size_words = <uint16_t>((last_at - sizeof(record)) // 8)
-    record.index, record.term, record.closed_index = copy.index, copy.term, copy.closed_index
-    record.table = table_head(&copy.table)
-    memcpy(record.incarnation, copy.incarnation, INCARNATION_SIZE)
+    record.index, record.term, record.closed_index = transfer.index, transfer.term, transfer.closed_index
+    record.table = table_head(&transfer.table)
+    memcpy(record.incarnation, transfer.incarnation, INCARNATION_SIZE)
     memcpy(content, &record, sizeof(record))
-    memcpy(content + last_at, copy.last, copy.last_size)
-    value.mv_data, value.mv_size = content, last_at + copy.last_size
+    memcpy(content + last_at, transfer.last, transfer.last_size)
+    value.mv_data, value.mv_size = content, last_at + transfer.last_size
     record.checksum = stored_checksum(&key, &value)
     memcpy(content, &record.checksum, sizeof(record.checksum))
     return put(txn, meta, &key, &value, 0)
 
 
-cdef int copy_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
+cdef int transfer_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
     cdef uint8_t[KEY_SIZE] room
     cdef MDB_val key
     _key(room, group, &key)
@@ -116,7 +118,8 @@ cdef bint chunk_is_first(Slice chunk) noexcept nogil:
     return head.after_index == 0
 
 
-cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice chunk) noexcept nogil:
+cdef int transfer_add_chunk(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Transfer *transfer,
+                            Slice chunk) noexcept nogil:
     cdef ChunkHead head
     cdef Slice entries, pairs
     cdef int code
@@ -127,40 +130,41 @@ cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice ch
         return CHUNK_MALFORMED
     entries.data, entries.size = chunk.data + sizeof(head), head.entries_size
     pairs.data, pairs.size = entries.data + entries.size, chunk.size - sizeof(head) - entries.size
-    if copy.index != head.after_index or copy.state == COPY_INSTALLED or (
-            copy.index and memcmp(copy.incarnation, head.incarnation, INCARNATION_SIZE) != 0):
+    if transfer.index != head.after_index or transfer.state == TRANSFER_INSTALLED or (
+            transfer.index
+            and memcmp(transfer.incarnation, head.incarnation, INCARNATION_SIZE) != 0):
         return CHUNK_UNEXPECTED
-    code = _replay_all(txn, data, copy, entries)
+    code = _replay_all(txn, data, transfer, entries)
     if code == 0:
-        code = _load_all(txn, data, copy, pairs)
+        code = _load_all(txn, data, transfer, pairs)
     if code != 0:
         return code
-    copy.index, copy.term, copy.closed_index = head.index, head.term, head.closed_index
-    memcpy(copy.incarnation, head.incarnation, INCARNATION_SIZE)
-    copy.state = COPY_BEGUN
+    transfer.index, transfer.term, transfer.closed_index = head.index, head.term, head.closed_index
+    memcpy(transfer.incarnation, head.incarnation, INCARNATION_SIZE)
+    transfer.state = TRANSFER_BEGUN
     if head.flags & CHUNK_LAST:
-        copy.state = COPY_COMPLETE
-        if copy.table.key_count != head.key_count or copy.table.byte_count != head.byte_count and not (
-                head.flags & CHUNK_ESTIMATED or has_estimated_bytes(&copy.table)):
+        transfer.state = TRANSFER_COMPLETE
+        if transfer.table.key_count != head.key_count or transfer.table.byte_count != head.byte_count and not (
+                head.flags & CHUNK_ESTIMATED or has_estimated_bytes(&transfer.table)):
             return CHUNK_SHORT
     return 0
 
 
-cdef int _replay_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice entries) noexcept nogil:
+cdef int _replay_all(MDB_txn *txn, MDB_dbi data, Transfer *transfer, Slice entries) noexcept nogil:
     """Apply the entries of a chunk to the keys received so far."""
     cdef uint8_t[USER_KEY_MAX + 1] high
     cdef Part part
     cdef int code
-    if copy.last_size == 0:
+    if transfer.last_size == 0:
         return 0
     memset(&part, 0, sizeof(part))
-    part.table = copy.table
-    memcpy(high, copy.last, copy.last_size)
-    high[copy.last_size] = 0
+    part.table = transfer.table
+    memcpy(high, transfer.last, transfer.last_size)
+    high[transfer.last_size] = 0
     part.low.data, part.low.size = <const uint8_t *>b"\0", 1
-    part.high.data, part.high.size = high, copy.last_size + 1
+    part.high.data, part.high.size = high, transfer.last_size + 1
     code = replay_chunk(txn, data, &part, entries)
-    copy.table = part.table
+    transfer.table = part.table
     return code
 
 
@@ -190,13 +194,13 @@ cdef bint _may_swap_table(Slice message) noexcept nogil:
     return command_decode(message, &command) == 0 and command.type == COMMAND_FINISH_RESTORE
 
 
-cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept nogil:
+cdef int _load_all(MDB_txn *txn, MDB_dbi data, Transfer *transfer, Slice pairs) noexcept nogil:
     """Add the keys of a chunk."""
     cdef Slice last = Slice(NULL, 0)
-    cdef int code = load_pairs(txn, data, &copy.table, pairs, PAIR_FIELD, &last)
+    cdef int code = load_pairs(txn, data, &transfer.table, pairs, PAIR_FIELD, &last)
     if last.size:
-        copy.last_size = <uint32_t>last.size
-        memcpy(copy.last, last.data, last.size)
+        transfer.last_size = <uint32_t>last.size
+        memcpy(transfer.last, last.data, last.size)
     return CHUNK_MALFORMED if code == MARKS_DAMAGED else code
 
 
@@ -222,12 +226,12 @@ cdef bint catalogue_has(const uint8_t *at, size_t size, uint64_t group) noexcept
     return False
 
 
-def copies(Environment environment not None):
-    """Return a CopyState for each incoming snapshot transfer. Raises DataLoss."""
+def stored_transfers(Environment environment not None):
+    """Return a TransferState for each incoming snapshot transfer. Raises DataLoss."""
     cdef MDB_txn *txn = NULL
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
-    cdef Copy copy
+    cdef Transfer transfer
     cdef int code = txn_begin(environment.env, NULL, MDB_RDONLY, &txn)
     found = []
     if code == 0:
@@ -237,15 +241,15 @@ def copies(Environment environment not None):
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
         while code == 0 and (<uint8_t *>key.mv_data)[0] == c'c':
             if key.mv_size == KEY_SIZE:
-                code = _parse(&key, &value, &copy)
+                code = _parse(&key, &value, &transfer)
                 if code != 0:
                     break
-                found.append(CopyState(
-                    number_read(<uint8_t *>key.mv_data + 1), copy.index, copy.term,
-                    copy.state == COPY_INSTALLED,
-                    PyBytes_FromStringAndSize(<char *>copy.incarnation, INCARNATION_SIZE),
-                    copy.table.byte_count,
-                    PyBytes_FromStringAndSize(<char *>copy.last, copy.last_size)))
+                found.append(TransferState(
+                    number_read(<uint8_t *>key.mv_data + 1), transfer.index, transfer.term,
+                    transfer.state == TRANSFER_INSTALLED,
+                    PyBytes_FromStringAndSize(<char *>transfer.incarnation, INCARNATION_SIZE),
+                    transfer.table.byte_count,
+                    PyBytes_FromStringAndSize(<char *>transfer.last, transfer.last_size)))
             code = cursor_get(cursor, &key, &value, MDB_NEXT)
         cursor_close(cursor)
     if txn != NULL:

@@ -95,7 +95,7 @@ from regatta.storage._replay cimport COMMAND_UNKNOWN
 from regatta.storage._staging cimport staging_follow
 from regatta.storage._tables cimport Tables
 from regatta.storage._transfer_items cimport (
-    COPY_OF, STAGED_OF, transfer_add, transfer_end, transfer_install,
+    TRANSFER_OF, STAGED_OF, transfer_add, transfer_end, transfer_install,
 )
 from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter, load_acquire, store_release
 
@@ -110,7 +110,7 @@ cdef enum:
     ITEM_DROP_OUTCOMES = 3
     ITEM_CHUNK = 4
     ITEM_INSTALL = 5
-    ITEM_COPY_END = 6
+    ITEM_TRANSFER_END = 6
     ITEM_TRIM = 7
     ITEM_HOLD = 8
     ITEM_ABANDON = 9
@@ -122,7 +122,7 @@ cdef enum:
     LIGHT_BYTES_MAX = 16 << 10  # a command up to this size without a range is always quick
     LOG_PATIENCE_NS = 200_000_000   # how long to wait for the log before aborting the batch
 
-copy_of = COPY_OF
+transfer_of = TRANSFER_OF
 staged_of = STAGED_OF
 cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results after unknown commands
 stopped = STOPPED
@@ -256,8 +256,8 @@ cdef class StateMachine(BatchWriter):
         self.enqueue(ITEM_DROP_OUTCOMES, 0, group, last, 0, NULL, 0)
 
     def add_chunk(self, uint64_t group, bytes chunk not None):
-        """Queue a snapshot chunk. Its result is reported for the group COPY_OF | *group*."""
-        self.enqueue(ITEM_CHUNK, 0, COPY_OF | group, 0, 0, <const uint8_t *><char *>chunk,
+        """Queue a snapshot chunk. Its result is reported for the group TRANSFER_OF | *group*."""
+        self.enqueue(ITEM_CHUNK, 0, TRANSFER_OF | group, 0, 0, <const uint8_t *><char *>chunk,
                      <size_t>len(chunk))
 
     def install(self, uint64_t group, uint64_t index, uint64_t term, bytes membership not None,
@@ -273,9 +273,9 @@ cdef class StateMachine(BatchWriter):
         self.enqueue(ITEM_INSTALL, <uint32_t>len(membership), group, index, term,
                      <const uint8_t *><char *>content, <size_t>len(content))
 
-    def end_copy(self, uint64_t group):
+    def end_transfer(self, uint64_t group):
         """Queue the cleanup of an installed or abandoned snapshot transfer. No result."""
-        self.enqueue(ITEM_COPY_END, 0, group, 0, 0, NULL, 0)
+        self.enqueue(ITEM_TRANSFER_END, 0, group, 0, 0, NULL, 0)
 
     def keep_history(self, bint by_default):
         """Set whether tables without a retention of their own have history. Call before `run`."""
@@ -397,7 +397,7 @@ cdef class StateMachine(BatchWriter):
         cdef int code
         if item.kind == ITEM_DROP_OUTCOMES:
             return outcomes_drop(txn, self.environment.meta, item.group, item.index, &all_of_them)
-        if item.kind == ITEM_COPY_END:
+        if item.kind == ITEM_TRANSFER_END:
             return transfer_end(&self.execution, txn, item.group)
         memset(&status, 0, sizeof(status))
         memset(&head, 0, sizeof(head))

@@ -8,13 +8,13 @@ from libc.stdint cimport uint8_t, uint64_t
 from regatta.storage._catalogue cimport Group
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 from regatta.storage._restoring cimport Restoring
-from regatta.storage._snapshot_transfer cimport Copy
+from regatta.storage._snapshot_transfer cimport Transfer
 from regatta.storage._table_sizes cimport Table
 
 cdef union OwnerRecord:
     Group group
     Restoring restoring
-    Copy copy
+    Transfer transfer
 
 cdef struct Owner:
     uint8_t letter
@@ -24,7 +24,7 @@ cdef struct Owner:
 cdef inline Table *table_of(Owner *owner) noexcept nogil:
     if owner.letter == c'g':
         return &owner.record.group.table
-    return &owner.record.restoring.table if owner.letter == c'r' else &owner.record.copy.table
+    return &owner.record.restoring.table if owner.letter == c'r' else &owner.record.transfer.table
 
 # Load the record with the letter and the id in *owner*.
 cdef int owner_load(MDB_txn *txn, MDB_dbi meta, Owner *owner) noexcept nogil

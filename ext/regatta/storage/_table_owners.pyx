@@ -3,7 +3,7 @@ from regatta.storage._env cimport cursor_close, cursor_get, cursor_open
 from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_val
 from regatta.storage._record cimport number_read, number_write
 from regatta.storage._restoring cimport restoring_load, restoring_store
-from regatta.storage._snapshot_transfer cimport COPY_INSTALLED, copy_load, copy_store
+from regatta.storage._snapshot_transfer cimport TRANSFER_INSTALLED, transfer_load, transfer_store
 
 cdef enum:
     KEY_SIZE = 9
@@ -14,7 +14,7 @@ cdef int owner_load(MDB_txn *txn, MDB_dbi meta, Owner *owner) noexcept nogil:
         return group_load(txn, meta, owner.id, &owner.record.group)
     if owner.letter == c'r':
         return restoring_load(txn, meta, owner.id, &owner.record.restoring)
-    return copy_load(txn, meta, owner.id, &owner.record.copy)
+    return transfer_load(txn, meta, owner.id, &owner.record.transfer)
 
 
 cdef int owner_store(MDB_txn *txn, MDB_dbi meta, const Owner *owner) noexcept nogil:
@@ -22,7 +22,7 @@ cdef int owner_store(MDB_txn *txn, MDB_dbi meta, const Owner *owner) noexcept no
         return group_store(txn, meta, &owner.record.group)
     if owner.letter == c'r':
         return restoring_store(txn, meta, owner.id, &owner.record.restoring)
-    return copy_store(txn, meta, owner.id, &owner.record.copy)
+    return transfer_store(txn, meta, owner.id, &owner.record.transfer)
 
 
 cdef int owner_next(MDB_txn *txn, MDB_dbi meta, Owner *owner) noexcept nogil:
@@ -55,7 +55,7 @@ cdef int owner_find(MDB_txn *txn, MDB_dbi meta, uint64_t table, Owner *owner) no
         code = _find_among(txn, meta, c'r', table, owner)
     if code == MDB_NOTFOUND:
         code = _find_among(txn, meta, c'c', table, owner)
-        if code == 0 and owner.record.copy.state == COPY_INSTALLED:
+        if code == 0 and owner.record.transfer.state == TRANSFER_INSTALLED:
             return MDB_NOTFOUND
     return code
 

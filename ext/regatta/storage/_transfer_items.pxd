@@ -9,7 +9,7 @@ from regatta.storage._lanes cimport Item
 from regatta.storage._lmdb_h cimport MDB_txn
 from regatta.storage._pairs cimport CommandStatus
 
-cdef uint64_t COPY_OF           # OR with a group id: the lane and the results of its chunks
+cdef uint64_t TRANSFER_OF       # OR with a group id: the lane and the results of its chunks
 cdef uint64_t STAGED_OF         # OR with a group id: the transfer of its staged table
 
 # Add a snapshot chunk. The result is the progress: index, bytes and last key.

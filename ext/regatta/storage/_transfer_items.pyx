@@ -28,8 +28,9 @@ from regatta.storage._record cimport number_write
 from regatta.storage._recorder cimport wall_ms
 from regatta.storage._restoring cimport restoring_drop_all
 from regatta.storage._snapshot_transfer cimport (
-    COPY_INSTALLED, CHUNK_MALFORMED, CHUNK_SHORT, CHUNK_UNEXPECTED, Copy, copy_add,
-    copy_is_complete, copy_load, copy_remove, copy_store, chunk_is_first,
+    TRANSFER_INSTALLED, CHUNK_MALFORMED, CHUNK_SHORT, CHUNK_UNEXPECTED, Transfer,
+    transfer_add_chunk, transfer_is_complete, transfer_load, transfer_remove, transfer_store,
+    chunk_is_first,
 )
 from regatta.storage._staging cimport staging_end, staging_install, staging_is_valid
 
@@ -37,45 +38,45 @@ from regatta.base.errors import Code
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
-COPY_OF = <uint64_t>1 << 62
+TRANSFER_OF = <uint64_t>1 << 62
 STAGED_OF = <uint64_t>1 << 61
 
 
 cdef int transfer_add(Execution *run, MDB_txn *txn, const Item *item,
                       CommandStatus *status) noexcept nogil:
-    cdef uint64_t group = item.group & ~COPY_OF
+    cdef uint64_t group = item.group & ~TRANSFER_OF
     cdef Slice chunk
-    cdef Copy copy
+    cdef Transfer transfer
     cdef uint8_t[16] progress
-    cdef int code = copy_load(txn, run.tables.meta, group, &copy)
+    cdef int code = transfer_load(txn, run.tables.meta, group, &transfer)
     chunk.data, chunk.size = item_data(item), <size_t>item.size
     if code == 0 and chunk_is_first(chunk):
         code = transfer_end(run, txn, group)
         code = MDB_NOTFOUND if code == 0 else code
     if code == MDB_NOTFOUND:
-        memset(&copy, 0, sizeof(copy))
+        memset(&transfer, 0, sizeof(transfer))
         code = counters_need(run.tables, txn)
-        copy.table.id = run.tables.counters.next_table
+        transfer.table.id = run.tables.counters.next_table
         run.tables.counters.next_table += 1
         run.tables.counters_dirty = True
     if code == 0:
-        code = copy_add(txn, run.data, run.tables.meta, &copy, chunk)
+        code = transfer_add_chunk(txn, run.data, run.tables.meta, &transfer, chunk)
     if code == CHUNK_MALFORMED or code == CHUNK_UNEXPECTED or code == CHUNK_SHORT:
         # Delete the whole snapshot, since the chunk may have changed it.
         status.code = ABORTED
         status.text = (b"keys are missing" if code == CHUNK_SHORT else
                        b"the chunk is out of order" if code == CHUNK_UNEXPECTED else
                        b"the chunk is malformed")
-        code = copy_store(txn, run.tables.meta, group, &copy)
+        code = transfer_store(txn, run.tables.meta, group, &transfer)
         return transfer_end(run, txn, group) if code == 0 else code
     if code == 0:
-        code = copy_store(txn, run.tables.meta, group, &copy)
+        code = transfer_store(txn, run.tables.meta, group, &transfer)
     if code != 0:
         return code
-    number_write(progress, copy.index)
-    number_write(progress + 8, copy.table.byte_count)
+    number_write(progress, transfer.index)
+    number_write(progress + 8, transfer.table.byte_count)
     if (buffer_append(&run.results, progress, sizeof(progress)) < 0
-            or buffer_append(&run.results, copy.last, copy.last_size) < 0):
+            or buffer_append(&run.results, transfer.last, transfer.last_size) < 0):
         return ENOMEM
     return 0
 
@@ -84,7 +85,7 @@ cdef int transfer_install(Execution *run, MDB_txn *txn, const Item *item,
                           CommandStatus *status) noexcept nogil:
     cdef CachedGroup *slot = NULL
     cdef size_t all_of_them = <size_t>-1
-    cdef Copy copy, staged
+    cdef Transfer transfer, staged
     cdef Command state
     cdef Slice sources, rest, staged_state
     cdef int code
@@ -92,16 +93,18 @@ cdef int transfer_install(Execution *run, MDB_txn *txn, const Item *item,
         return catalogue_replace(run.tables, txn, item, status)
     sources.data = item_data(item) + item.entry_kind
     sources.size = <size_t>item.size - item.entry_kind
-    code = copy_load(txn, run.tables.meta, item.group, &copy)
+    code = transfer_load(txn, run.tables.meta, item.group, &transfer)
     if code == 0:
         code = group_find(&run.tables.groups, txn, run.tables.meta, item.group, &slot)
     rest = sources
     cdef bint is_restoring = next_message(&rest, COMMAND_STAGED_STATE_FIELD, &staged_state) > 0
     if code == 0 and is_restoring:
-        code = copy_load(txn, run.tables.meta, STAGED_OF | item.group, &staged)
+        code = transfer_load(txn, run.tables.meta, STAGED_OF | item.group, &staged)
     if code == MDB_NOTFOUND or code == 0 and (
-            not copy_is_complete(&copy, item.index) or copied_state_decode(sources, &state) < 0
-            or is_restoring and not (copy_is_complete(&staged, item.index) and staging_is_valid(staged_state))):
+            not transfer_is_complete(&transfer, item.index)
+            or copied_state_decode(sources, &state) < 0
+            or is_restoring
+            and not (transfer_is_complete(&staged, item.index) and staging_is_valid(staged_state))):
         status.code, status.text = INTERNAL, b"there is no complete snapshot to install"
         return 0
     if code == 0:
@@ -111,7 +114,7 @@ cdef int transfer_install(Execution *run, MDB_txn *txn, const Item *item,
         code = era_end(run.tables, txn, &slot.group, &slot.group.table, END_UNRECORDED, 0, 0, 0)
     run.tables.has_garbage = True
     if code == 0:
-        code = table_add(txn, run.tables.meta, copy.table.id, item.group)
+        code = table_add(txn, run.tables.meta, transfer.table.id, item.group)
     if code == 0:
         code = outcomes_drop(txn, run.tables.meta, item.group, item.index, &all_of_them)
     if code == 0:
@@ -122,16 +125,16 @@ cdef int transfer_install(Execution *run, MDB_txn *txn, const Item *item,
         code = restoring_drop_all(txn, run.tables.meta, item.group)
     if code == 0 and is_restoring:
         code = (staging_install(txn, run.tables.meta, &slot.group, staged_state, &staged.table)
-                or copy_remove(txn, run.tables.meta, STAGED_OF | item.group))
+                or transfer_remove(txn, run.tables.meta, STAGED_OF | item.group))
     if code != 0:
         return code
     # The snapshot's table id is not a new one. This counter tells readers to reload their
     # cached tables.
     run.tables.counters.installed += 1
-    slot.group.table = copy.table
+    slot.group.table = transfer.table
     slot.group.applied_index, slot.group.applied_term = item.index, item.term
-    slot.group.closed_index = copy.closed_index
-    memcpy(slot.group.incarnation, copy.incarnation, INCARNATION_SIZE)
+    slot.group.closed_index = transfer.closed_index
+    memcpy(slot.group.incarnation, transfer.incarnation, INCARNATION_SIZE)
     slot.group.meta = state.meta
     last_write_restart(&slot.group, state.written_ms)
     last_write_inherit(&slot.group, state.inherited_write_ms)
@@ -139,21 +142,21 @@ cdef int transfer_install(Execution *run, MDB_txn *txn, const Item *item,
     slot.group.membership_size = item.entry_kind
     memcpy(slot.group.membership, item_data(item), item.entry_kind)
     group_changed(&run.tables.groups, slot)
-    copy.state = COPY_INSTALLED
+    transfer.state = TRANSFER_INSTALLED
     code = role_update(txn, run.tables.meta, &slot.group)
     if code == 0 and not state.meta.is_hidden:
         code = era_begin(run.tables, txn, &slot.group, group_revision(&slot.group), wall_ms())
-    return copy_store(txn, run.tables.meta, item.group, &copy) if code == 0 else code
+    return transfer_store(txn, run.tables.meta, item.group, &transfer) if code == 0 else code
 
 
 cdef int transfer_end(Execution *run, MDB_txn *txn, uint64_t group) noexcept nogil:
-    cdef Copy copy
+    cdef Transfer transfer
     cdef int code = 0 if group & STAGED_OF else transfer_end(run, txn, STAGED_OF | group)
     if code == 0:
-        code = copy_load(txn, run.tables.meta, group, &copy)
-    if code == 0 and copy.state != COPY_INSTALLED:
-        code = garbage_add(txn, run.tables.meta, copy.table.id)
+        code = transfer_load(txn, run.tables.meta, group, &transfer)
+    if code == 0 and transfer.state != TRANSFER_INSTALLED:
+        code = garbage_add(txn, run.tables.meta, transfer.table.id)
         run.tables.has_garbage = True
     if code == 0:
-        code = copy_remove(txn, run.tables.meta, group)
+        code = transfer_remove(txn, run.tables.meta, group)
     return 0 if code == MDB_NOTFOUND else code

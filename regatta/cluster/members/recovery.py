@@ -28,7 +28,7 @@ from regatta.raft import (
 from regatta.storage import META_GROUP, GroupState, RaftLog, ReadSnapshot, StateMachine, TableState
 from regatta.storage._catalogue import replace_members
 from regatta.storage._recovery import raise_revisions
-from regatta.storage._snapshot_transfer import copies
+from regatta.storage._snapshot_transfer import stored_transfers
 from regatta.storage.opening import Stores
 from regatta.storage.revision_floors import is_short, recovered_floor
 
@@ -205,8 +205,8 @@ def apply_logs(stores: Stores) -> list[bytes]:
     damaged += apply_group_logs(stores, is_catalogue=False)
     machine = StateMachine(stores.data, -1)
     machine.close()
-    for copy in copies(stores.data):
-        machine.end_copy(copy.group)
+    for transfer in stored_transfers(stores.data):
+        machine.end_transfer(transfer.group)
     run_machine(machine)
     return damaged
 

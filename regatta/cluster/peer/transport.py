@@ -169,7 +169,7 @@ class Transport:
         """
         if node not in self._requests:
             raise ConnectionError(f"node {node} is not a peer")
-        return await self._requests[node].ask(request, limits.copy_response_s_max)
+        return await self._requests[node].ask(request, limits.transfer_response_s_max)
 
     async def respond(self, request: bytes) -> bytes:
         """Return the response to another member's request."""

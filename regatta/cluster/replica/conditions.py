@@ -23,28 +23,29 @@ class Conditions:
         self.is_drained = False  # an operator has drained this node
         self._node, self._is_reachable = node, is_reachable
         self._reported: dict[int, Condition] = {}
-        self._copied: dict[int, tuple[int, int]] = {}  # reported snapshot bytes: received, total
+        # Reported snapshot bytes: received, total.
+        self._transferred: dict[int, tuple[int, int]] = {}
 
     def set_nodes(self, nodes: Iterable[int]) -> None:
         """Track the conditions of exactly these peers."""
         self._reported = {node: self._reported.get(node, Condition()) for node in nodes}
-        self._copied = {node: self._copied.get(node, (0, 0)) for node in nodes}
+        self._transferred = {node: self._transferred.get(node, (0, 0)) for node in nodes}
 
     def update(self, message: Message) -> int:
         """Store a peer's reported condition. Return the cluster time that it sent, or 0."""
         node = message.sender
         if node not in self._reported:
             return 0
-        self._copied[node] = message.index, message.commit
+        self._transferred[node] = message.index, message.commit
         try:
             self._reported[node] = Condition.FromString(message.context)
         except DecodeError:
             self._reported[node] = Condition()
         return self._reported[node].time_ms
 
-    def copied_bytes(self, node: int) -> tuple[int, int]:
+    def transferred_bytes(self, node: int) -> tuple[int, int]:
         """Return the received and total bytes of the snapshots that a node is receiving."""
-        return self._copied.get(node, (0, 0))
+        return self._transferred.get(node, (0, 0))
 
     @property
     def made_up_ms(self) -> dict[int, int]:

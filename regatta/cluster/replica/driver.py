@@ -35,7 +35,7 @@ from regatta.cluster.replica.retention import LogBounds, fitting
 from regatta.cluster.replica.ticks import NODES, Ticker, sleep as sleep_notice
 from regatta.raft import Message, MessageType
 from regatta.storage import GroupState, TableState
-from regatta.storage._snapshot_transfer import CopyState
+from regatta.storage._snapshot_transfer import TransferState
 from regatta.storage._writer_thread import clear_wake
 from regatta.storage.disk_reserve import DiskReserve
 from regatta.storage.opening import Stores
@@ -110,7 +110,7 @@ class Driver:
             self._note_broken,
             bounds=fitting(bounds or LogBounds(), stores.log),
             reserve=self._reserve if cluster and not cluster.is_alone else None,
-            copies=Installer(self.storage.machine),
+            transfers=Installer(self.storage.machine),
         )
         self._on_behind: Callable[[Replica], object] | None = None
         # When each snapshot was offered, by group and node.
@@ -195,11 +195,11 @@ class Driver:
         for group in groups:
             self.storage.log.group(group).remove()
 
-    def remove_copy_records(self, copies: list[CopyState]) -> None:
+    def remove_transfer_records(self, transfers: list[TransferState]) -> None:
         """Remove the snapshot records of finished transfers and deleted tables. Startup only."""
-        for copy in copies:
-            if copy.is_installed or copy.group not in self.handler.by_group:
-                self.storage.machine.end_copy(copy.group)
+        for transfer in transfers:
+            if transfer.is_installed or transfer.group not in self.handler.by_group:
+                self.storage.machine.end_transfer(transfer.group)
 
     def close_table(self, replica: Replica) -> None:
         """Remove *replica*, whose table was deleted."""
@@ -273,17 +273,17 @@ class Driver:
         send: Callable[[int, Message], None],
         cork: Callable[[bool], None],
         on_behind: Callable[[Replica], object],
-        copied_bytes: Callable[[], tuple[int, int]],
+        transferred_bytes: Callable[[], tuple[int, int]],
     ) -> None:
         """Join the cluster. *send* sends a group's message to a peer.
 
         *cork* is called with True before a series of messages, and with False after it. *on_behind*
-        is called with a replica that needs a snapshot. See Ticker for *copied_bytes*.
+        is called with a replica that needs a snapshot. See Ticker for *transferred_bytes*.
         """
         self._send_to_peer, self._cork, self._on_behind = send, cork, on_behind
         self._ticked_s = self._log_seen_s = clock.monotonic()
         self._ticker = Ticker(
-            self.handler, self._node, self._cluster, copied_bytes, self.cluster_time
+            self.handler, self._node, self._cluster, transferred_bytes, self.cluster_time
         )
         self._noted_alive = self._ticker.noted_alive
         for replica in self.handler.replicas:
@@ -304,9 +304,9 @@ class Driver:
         """Return whether a message from *node* has arrived recently."""
         return self._ticker is not None and self._ticker.is_reachable(node)
 
-    def copied_bytes(self, node: int) -> tuple[int, int]:
+    def transferred_bytes(self, node: int) -> tuple[int, int]:
         """Return the received and total bytes of the snapshots that a node is receiving."""
-        return self._ticker.copied_bytes(node) if self._ticker is not None else (0, 0)
+        return self._ticker.transferred_bytes(node) if self._ticker is not None else (0, 0)
 
     @property
     def conditions(self) -> Conditions:
@@ -375,7 +375,7 @@ class Driver:
     def _offer_again(self, now_s: float) -> None:
         """Offer snapshots again. A member that is already receiving one ignores the offer."""
         for (group, node), offered_s in list(self._offers.items()):
-            if offered_s < now_s - limits.copy_offer_s:
+            if offered_s < now_s - limits.transfer_offer_s:
                 del self._offers[group, node]
                 replica = self.handler.by_group.get(group)
                 if replica is not None and replica.leads and not replica.failure:

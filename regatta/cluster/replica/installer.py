@@ -20,4 +20,4 @@ class Installer:
 
     def finish(self, group: int) -> None:
         """Record that the log now also starts after the snapshot."""
-        self._machine.end_copy(group)
+        self._machine.end_transfer(group)

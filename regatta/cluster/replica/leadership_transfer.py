@@ -79,8 +79,8 @@ class LeadershipTransfer:
     def _can_respond(self, core: Core, peer: Progress) -> bool:
         """Return whether a member has responded recently and does not need a snapshot."""
         is_active = peer.recently_active or core.election_elapsed <= response_ticks
-        needs_copy = peer.state == ProgressState.SNAPSHOT
-        return is_active and not needs_copy and self._conditions.is_reachable(peer.node)
+        needs_snapshot = peer.state == ProgressState.SNAPSHOT
+        return is_active and not needs_snapshot and self._conditions.is_reachable(peer.node)
 
     def _is_ready(self, replica: Replica, peer: Progress) -> bool:
         """Return whether a member has the whole log of a group, or was sent the rest."""

@@ -1,4 +1,4 @@
-"""Keeps the log entries that a copy of a table needs for its next chunk."""
+"""Keeps the log entries that a snapshot transfer or a full copy needs for its next chunk."""
 
 from regatta.base import clock, limits
 
@@ -12,9 +12,9 @@ class LogHolds:
         self._holds: list[tuple[int, float]] = []  # index and expiry time, oldest first
 
     def add(self, index: int) -> None:
-        """Keep the entries after *index* for `copy_log_hold_s`."""
+        """Keep the entries after *index* for `chunk_log_hold_s`."""
         self._expire()
-        self._holds.append((index, clock.monotonic() + limits.copy_log_hold_s))
+        self._holds.append((index, clock.monotonic() + limits.chunk_log_hold_s))
 
     def remove(self, index: int) -> None:
         """Remove one hold at *index*, if there is any."""

@@ -61,7 +61,7 @@ class Checkpoints(Protocol):
         """Request another checkpoint soon."""
 
 
-class Copies(Protocol):
+class SnapshotInstaller(Protocol):
     """Replaces tables that lag too far with snapshots from other members."""
 
     def install(self, group: int, snapshot: Snapshot) -> None:

@@ -52,7 +52,7 @@ from regatta.cluster.replica.commit_notifier import CommitNotifier
 from regatta.cluster.replica.compaction import Compactor
 from regatta.cluster.replica.forwarding import RemoteWrite, Reserve, WriteForwarder
 from regatta.cluster.replica.in_doubt import resolve
-from regatta.cluster.replica.queues import ApplyQueue, Checkpoints, Copies, LogQueue
+from regatta.cluster.replica.queues import ApplyQueue, Checkpoints, LogQueue, SnapshotInstaller
 from regatta.cluster.replica.replica import PendingRead, PendingReads, Replica, Result
 from regatta.cluster.replica.retention import LogBounds, entry_bytes
 from regatta.raft import (
@@ -69,7 +69,7 @@ from regatta.raft import (
     encode_conf_state,
     encoded_size,
 )
-from regatta.storage._state_machine import copy_of, stopped
+from regatta.storage._state_machine import stopped, transfer_of
 
 logger = logging.getLogger("regatta.raft")
 
@@ -137,7 +137,7 @@ class ReadyHandler:
         checkpoints: Checkpoints,
         send: Callable[[int, Message], None],
         on_broken: Callable[[Replica, Exception], None],
-        copies: Copies | None = None,
+        transfers: SnapshotInstaller | None = None,
         bounds: LogBounds | None = None,
         reserve: Reserve | None = None,
     ) -> None:
@@ -156,7 +156,7 @@ class ReadyHandler:
         self._run_id = run_id.to_bytes(8, "big")
         self._log = log
         self._machines = machines
-        self._copies = copies
+        self._transfers = transfers
         self.commit_notifier = CommitNotifier(self.by_group, send)
         self._send = self.commit_notifier.send if reserve else send
         self._on_broken = on_broken
@@ -445,9 +445,9 @@ class ReadyHandler:
     def _send_after_sync(self, done: Append) -> None:
         replica, message = done.replica, done.message
         replica.log.written(message)
-        if message.snapshot is not None and self._copies is not None:
+        if message.snapshot is not None and self._transfers is not None:
             replica.is_installing = False
-            self._copies.finish(replica.id)
+            self._transfers.finish(replica.id)
         for request in done.vote_requests:
             self._send(replica.id, request)
         for response in message.responses:
@@ -521,22 +521,22 @@ class ReadyHandler:
 
     def _install(self, replica: Replica, message: Message) -> None:
         """Replace the applied state with a snapshot. The log continues after the snapshot."""
-        if self._copies is None or message.snapshot is None:
+        if self._transfers is None or message.snapshot is None:
             raise RuntimeError("received a snapshot, but this node cannot install snapshots")
         self._queue_delayed(replica)
         replica.is_installing = True
-        self._copies.install(replica.id, message.snapshot)
+        self._transfers.install(replica.id, message.snapshot)
         self._add_task(ApplyTask(replica, 1, None, message.snapshot))
 
-    def replace(self, replica: Replica, copied: Snapshot) -> None:
+    def replace(self, replica: Replica, snapshot: Snapshot) -> None:
         """Replace a live table with a snapshot, and continue with the entries after it.
 
         *replica* must be held, and the snapshot must cover all entries that were queued.
         """
-        assert self._copies is not None
+        assert self._transfers is not None
         assert replica.is_held
-        self._copies.install(replica.id, copied)
-        self._add_task(ApplyTask(replica, 1, None, copied))
+        self._transfers.install(replica.id, snapshot)
+        self._add_task(ApplyTask(replica, 1, None, snapshot))
         self._machines.flush()
 
     def release(self, replica: Replica) -> None:
@@ -548,9 +548,9 @@ class ReadyHandler:
         self._on_applied(replica)
         self.schedule(replica)
 
-    def _continue_after_replacement(self, replica: Replica, copied: Snapshot) -> None:
+    def _continue_after_replacement(self, replica: Replica, snapshot: Snapshot) -> None:
         self._release_backlog(replica, replica.give_up(REPLACED))
-        replica.queued_index = replica.done = copied.index
+        replica.queued_index = replica.done = snapshot.index
         self._notify_listeners(replica, [], [])
         self.release(replica)
 
@@ -592,10 +592,10 @@ class ReadyHandler:
         """Handle results of the state machine. Returns whether there are more."""
         if not self._results:
             for group, results in self._machines.take_group_results():
-                if group < copy_of or group >= stopped:
+                if group < transfer_of or group >= stopped:
                     self._results.append((group, results, 0))
                 elif self.on_chunk is not None:
-                    self.on_chunk(group - copy_of, results[-1])
+                    self.on_chunk(group - transfer_of, results[-1])
         left = self.slice_max
         while self._results:
             if not left:

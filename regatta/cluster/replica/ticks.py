@@ -51,12 +51,12 @@ class Ticker:
         handler: ReadyHandler,
         node: int,
         cluster: ClusterConfig,
-        copied_bytes: Callable[[], tuple[int, int]],
+        transferred_bytes: Callable[[], tuple[int, int]],
         cluster_time: ClusterTime,
     ) -> None:
-        """*copied_bytes* returns the received and total bytes of incoming snapshots."""
+        """*transferred_bytes* returns the received and total bytes of incoming snapshots."""
         self._time = cluster_time
-        self._copied_bytes = copied_bytes
+        self._transferred_bytes = transferred_bytes
         self._handler, self._send = handler, handler.commit_notifier.send
         self._node, self._cluster = node, cluster
         self.others: list[int] = []
@@ -155,7 +155,7 @@ class Ticker:
 
     def send_keepalives(self) -> None:
         """Send this node's condition and snapshot progress to its peers."""
-        copied, size = self._copied_bytes()
+        received, size = self._transferred_bytes()
         own = self.conditions.own
         own.unheard[:] = [node for node in self.others if not self.is_reachable(node)]
         own.behind[:] = [replica.id for replica in islice(self._behind(), behind_told_max)]
@@ -166,7 +166,7 @@ class Ticker:
                 MessageType.HEARTBEAT,
                 to=node,
                 sender=self._node,
-                index=copied,
+                index=received,
                 commit=size,
                 context=said,
             )
@@ -243,9 +243,13 @@ class Ticker:
             self._tell_leader(node)
             self._ask_lost_leader(node)
 
-    def copied_bytes(self, node: int) -> tuple[int, int]:
+    def transferred_bytes(self, node: int) -> tuple[int, int]:
         """Return the received and total bytes of the snapshots that a node is receiving."""
-        return self._copied_bytes() if node == self._node else self.conditions.copied_bytes(node)
+        return (
+            self._transferred_bytes()
+            if node == self._node
+            else self.conditions.transferred_bytes(node)
+        )
 
     def on_down(self, node: int) -> None:
         """Mark *node* as down, and plan elections in the groups that it led."""

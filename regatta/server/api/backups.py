@@ -171,7 +171,7 @@ class Backups:
                 "to delete all keys, use regatta.v1.Maintenance/Reset"
             )
         only = b"" if request.reset_all else request.table
-        await self._engine.peers.copy_tables(context.peer, only)
+        await self._engine.peers.fetch_snapshots(context.peer, only)
         return ResetResponse()
 
     @contextmanager

@@ -109,7 +109,7 @@ class Maintenance:
             if request.table not in self._engine.tables:
                 raise table_not_found()
         if request.operation == ResetRequest.NODE and not self._engine.peers.is_alone:
-            await self._engine.peers.copy_tables(context.peer, request.table)
+            await self._engine.peers.fetch_snapshots(context.peer, request.table)
         else:
             context.proposed = True
             if request.table:

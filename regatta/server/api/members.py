@@ -129,7 +129,7 @@ class Members:
         for member in members:
             groups = reconciler.unfinished(member.id) if reconciler is not None else []
             is_there = reconciler is None or reconciler.is_reachable(member.id)
-            copied_bytes, copying_bytes = engine.status.copied_bytes(member.id)
+            copied_bytes, copying_bytes = engine.status.transferred_bytes(member.id)
             status = MemberStatus(
                 id=member.id,
                 address=member.address,

@@ -47,7 +47,7 @@ from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._hidden import check_not_undeleting
 from regatta.storage._scrub import ScrubFinding
-from regatta.storage._snapshot_transfer import copies
+from regatta.storage._snapshot_transfer import stored_transfers
 from regatta.storage.opening import Stores
 from regatta.tables.engine.write_policy import CatalogueVersion, Creation, WritePolicy
 from regatta.tables.history import undo_points
@@ -236,7 +236,7 @@ class Tables:
         self._driver.recover()
         with ReadSnapshot(self._stores.data) as snapshot:  # the logs may have changed roles
             self.followed.update(one.name for one in snapshot.groups() if one.meta.upstream)
-        self._driver.remove_copy_records(copies(self._stores.data))
+        self._driver.remove_transfer_records(stored_transfers(self._stores.data))
         return catalogue
 
     def _open(self, table: TableState) -> Replica:
@@ -252,7 +252,7 @@ class Tables:
         self._names[table.group] = table.name
         self.note_origin(table.name)
         if not replica.has_members:  # whether it is followed is unknown until its snapshot arrives
-            replica.listeners.append(partial(self._note_copy, table.name))
+            replica.listeners.append(partial(self._note_snapshot, table.name))
         return replica
 
     def _add_hidden(self, name: bytes, replica: Replica) -> None:
@@ -289,7 +289,7 @@ class Tables:
             self.intact[name] = self.hidden.pop(name)
             self.note_origin(name)
 
-    def _note_copy(self, name: bytes, entries: list[Entry], _: object) -> None:
+    def _note_snapshot(self, name: bytes, entries: list[Entry], _: object) -> None:
         if not entries and name in self:
             self.note_origin(name)
 

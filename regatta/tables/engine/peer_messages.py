@@ -36,7 +36,7 @@ from regatta.tables.snapshots import Fetcher, Sender
 
 log = logging.getLogger("regatta.engine")
 
-copies_poll_s = 0.1
+transfers_poll_s = 0.1
 time_wait_s, time_poll_s = 5.0, 0.01
 FOR_REPORTS = ChunkRequest(for_reports=True).SerializeToString()
 FOR_NODE_STATE = ChunkRequest(for_node_state=True).SerializeToString()
@@ -104,7 +104,7 @@ class Peers:
         """
         self._ask = ask
         fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
-        self._driver.join(send, cork, fetcher.start_copy, lambda: fetcher.copied_bytes)
+        self._driver.join(send, cork, fetcher.start_transfer, lambda: fetcher.transferred_bytes)
         reconciler = self.reconciler = Reconciler(
             *(self._driver, self._data, self._tables.catalogue, own, feature, connect),
             *(self._on_removed, self._on_failure),
@@ -212,7 +212,7 @@ class Peers:
         """Return the undamaged tables. A table that is hidden here may be visible elsewhere."""
         return [*self._tables.intact.values(), *self._tables.hidden.values()]
 
-    async def wait_for_copies(
+    async def wait_for_transfers(
         self, report: Callable[[str], None], *, is_member: bool = False
     ) -> None:
         """Wait until this node has received a snapshot of every table that it is missing.
@@ -227,10 +227,10 @@ class Peers:
                 else f"node {self._node} is not a member: run `regatta members add {self._node} "
                 "HOST:PORT` against another node"
             )
-            await asyncio.sleep(copies_poll_s)
+            await asyncio.sleep(transfers_poll_s)
         while missing := [one for one in self._replicas() if not one.has_members]:
             report(f"tables being copied from other nodes: {len(missing)}")
-            await asyncio.sleep(copies_poll_s)
+            await asyncio.sleep(transfers_poll_s)
 
     async def catch_up(self) -> bool:
         """Wait, up to a time limit, until this node has applied everything committed so far.
@@ -263,7 +263,7 @@ class Peers:
             lambda: clock.is_set or not self.all_have(DEADLINES), time_poll_s, time_wait_s
         )
 
-    async def copy_tables(self, client: str = "", only: bytes = b"") -> None:
+    async def fetch_snapshots(self, client: str = "", only: bytes = b"") -> None:
         """Replace this node's replicas of all tables, or of *only* one, from other nodes.
 
         Each table stays readable and writable until a complete snapshot replaces it. *client* is
@@ -277,20 +277,20 @@ class Peers:
         tables = {**self._tables.intact, **self._tables.damaged, **self._tables.hidden}
         replicas = [one for name, one in tables.items() if name == only or not only]
         effects.current().begin_step()
-        await asyncio.gather(*[asyncio.shield(self._copy(one)) for one in replicas])
+        await asyncio.gather(*[asyncio.shield(self._transfer(one)) for one in replicas])
         if not self._driver.other_nodes:
             raise Unavailable("no other node is left to copy tables from")
 
-    def _copy(self, replica: Replica) -> asyncio.Task[None]:
+    def _transfer(self, replica: Replica) -> asyncio.Task[None]:
         assert self.fetcher is not None
-        task = self.fetcher.start_copy(replica, force=True)
+        task = self.fetcher.start_transfer(replica, force=True)
         task.add_done_callback(lambda _: self._tables.recheck(replica))
         return task
 
     def _replace_damaged(self, replica: Replica) -> None:
         """Replace a damaged table with a snapshot from another node, if there is one."""
         if not self.is_alone:
-            self._copy(replica)
+            self._transfer(replica)
 
     def transfer(self, node: int, table: bytes = b"") -> int:
         """Transfer leadership of one table, or all, to *node*; return how many transfers began."""

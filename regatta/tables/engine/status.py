@@ -130,8 +130,8 @@ class EngineStatus:
         ]
         if late:
             return f"lagging behind other nodes: {some_of(late)}"
-        copied = self._peers.fetcher.count if self._peers.fetcher is not None else 0
-        return f"tables being copied from other nodes: {copied}" if copied else ""
+        transfer_count = self._peers.fetcher.count if self._peers.fetcher is not None else 0
+        return f"tables being copied from other nodes: {transfer_count}" if transfer_count else ""
 
     def write_problem(self, table: bytes) -> str:
         """Return why other nodes may be able to write to a table while this one is not, or ""."""
@@ -164,9 +164,9 @@ class EngineStatus:
         replicas = [*self._tables.intact.values(), *self._tables.damaged.values()]
         return Counter(one.core.leader for one in replicas)
 
-    def copied_bytes(self, node: int) -> tuple[int, int]:
+    def transferred_bytes(self, node: int) -> tuple[int, int]:
         """Return the copied bytes and the total bytes of the tables that a node is copying."""
-        return self._driver.copied_bytes(node)
+        return self._driver.transferred_bytes(node)
 
     def followers(self, table: bytes) -> dict[int, int]:
         """Return how many entries of a table the other nodes lack, if this one leads it."""

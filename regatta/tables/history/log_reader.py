@@ -117,4 +117,6 @@ class LogReader:
         if log.has_discarded_entries:
             return b"", self.index, 0
         table = self._segment.limit(self.table)
-        return read_entries(self._snapshot, log, table, self.index, limits.copy_entries_bytes_max)
+        return read_entries(
+            self._snapshot, log, table, self.index, limits.transfer_entries_bytes_max
+        )

@@ -12,13 +12,13 @@ from regatta.storage._state_machine import staged_of
 poll_s = 0.02  # polling interval for all waits in this module
 
 
-def is_incomplete(replica: Replica, copied: Snapshot) -> bool:
+def is_incomplete(replica: Replica, snapshot: Snapshot) -> bool:
     """Return whether a replica has yet to apply a snapshot, or the entries that it includes."""
     awaits_members = bool(replica.core.conf_state.voters) and not replica.has_members
-    return replica.applied < copied.index or replica.is_installing or awaits_members
+    return replica.applied < snapshot.index or replica.is_installing or awaits_members
 
 
-class CopyWriter:
+class ChunkWriter:
     """Stores incoming snapshots through the node's storage threads."""
 
     def __init__(self, driver: Driver) -> None:
@@ -42,12 +42,12 @@ class CopyWriter:
         if waiter is not None and not waiter.done():
             waiter.set_result(result)
 
-    async def install(self, replica: Replica, copied: Snapshot) -> None:
+    async def install(self, replica: Replica, snapshot: Snapshot) -> None:
         """Install a complete snapshot, unless the replica has caught up from the log."""
         core = replica.core
         # The core rejects a snapshot from a term that it has yet to hear of.
         await poll_until(
-            lambda: (core.leader and core.term >= copied.term) or replica.failure, poll_s
+            lambda: (core.leader and core.term >= snapshot.term) or replica.failure, poll_s
         )
         if core.leader != replica.node:  # a leader has all committed entries
             message = Message(
@@ -55,26 +55,26 @@ class CopyWriter:
                 to=replica.node,
                 sender=core.leader,
                 term=core.term,
-                snapshot=copied,
+                snapshot=snapshot,
             )
             self._driver.handler.step(replica, message)
             self._driver.schedule(replica)
-        await poll_until(lambda: not is_incomplete(replica, copied) or replica.failure, poll_s)
+        await poll_until(lambda: not is_incomplete(replica, snapshot) or replica.failure, poll_s)
         self.discard(replica)
 
-    async def replace(self, replica: Replica, copied: Snapshot) -> None:
+    async def replace(self, replica: Replica, snapshot: Snapshot) -> None:
         """Replace a table with a complete snapshot while new entries are held back."""
         handler, log = self._driver.handler, self._storage.log
         if not await poll_until(
-            lambda: replica.core.committed >= copied.index or replica.failure,
+            lambda: replica.core.committed >= snapshot.index or replica.failure,
             poll_s,
-            limits.copy_hold_s_max,
+            limits.transfer_hold_s_max,
         ):  # the log lags too far: reset it to the snapshot
             handler.release(replica)
-            await self.install(replica, copied)
+            await self.install(replica, snapshot)
             return
         if not replica.failure:
-            handler.replace(replica, copied)
+            handler.replace(replica, snapshot)
         await poll_until(lambda: not replica.is_held or replica.failure, poll_s)
         # As long as the transfer's record exists, a restart resets a log that ends before the
         # snapshot. So keep the record until the log is on disk.
@@ -84,5 +84,5 @@ class CopyWriter:
 
     def discard(self, replica: Replica) -> None:
         """Delete the record of a transfer, and its keys unless the snapshot was installed."""
-        self._storage.machine.end_copy(replica.id)
+        self._storage.machine.end_transfer(replica.id)
         self._storage.machine.flush()

@@ -18,8 +18,8 @@ from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
 from regatta.raft import Snapshot, decode_conf_state
 from regatta.storage import META_GROUP
 from regatta.storage._env import Environment
-from regatta.storage._snapshot_transfer import copies
-from regatta.tables.snapshots.chunk_writer import CopyWriter
+from regatta.storage._snapshot_transfer import stored_transfers
+from regatta.tables.snapshots.chunk_writer import ChunkWriter
 from regatta.tables.snapshots.chunks import HEAD, is_catalogue
 
 logger = logging.getLogger("regatta.copies")
@@ -29,13 +29,13 @@ retry_s = 0.1  # initial retry delay
 
 
 @dataclass(frozen=True, slots=True)
-class CopyProgress:
+class TransferProgress:
     """The progress of a snapshot transfer."""
 
     index: int = 0
     last: bytes = b""
     incarnation: bytes = b""
-    copied_bytes: int = 0  # size of the key-value pairs received
+    transferred_bytes: int = 0  # size of the key-value pairs received
     table_bytes: int = 0  # size of all key-value pairs in the table, as of the last chunk
     is_staged: bool = False  # the table is complete, and these chunks are of its staged table
 
@@ -53,7 +53,7 @@ def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
     return others[failed_count // 2 % len(others)]
 
 
-def can_install(replica: Replica, copied: Snapshot) -> bool:
+def can_install(replica: Replica, snapshot: Snapshot) -> bool:
     """Return whether a snapshot can replace a replica's data.
 
     A replica without a membership may still have acknowledged entries earlier. The snapshot
@@ -62,8 +62,8 @@ def can_install(replica: Replica, copied: Snapshot) -> bool:
     """
     core = replica.core
     return replica.has_members or (
-        (copied.index >= core.last_index or copied.term == core.term)
-        and replica.node in nodes_in(copied.conf_state)
+        (snapshot.index >= core.last_index or snapshot.term == core.term)
+        and replica.node in nodes_in(snapshot.conf_state)
     )
 
 
@@ -84,13 +84,13 @@ class Fetcher:
 
         *name_of* returns the name of a group's table.
         """
-        self._driver, self._writer = driver, CopyWriter(driver)
+        self._driver, self._writer = driver, ChunkWriter(driver)
         self._data = data
         self._ask = ask
         self._name_of = name_of
-        self._slots = asyncio.Semaphore(limits.copies_at_once_max)
+        self._slots = asyncio.Semaphore(limits.transfers_at_once_max)
         self._tasks: dict[Replica, asyncio.Task[None]] = {}
-        self._progress: dict[Replica, CopyProgress] = {}  # transfers that are receiving chunks
+        self._progress: dict[Replica, TransferProgress] = {}  # transfers that are receiving chunks
         self.received_count = 0  # chunks received
 
     @property
@@ -99,12 +99,12 @@ class Fetcher:
         return len(self._tasks)
 
     @property
-    def copied_bytes(self) -> tuple[int, int]:
+    def transferred_bytes(self) -> tuple[int, int]:
         """Copied bytes and total bytes of the tables that are being copied."""
         found = self._progress.values()
-        return sum(one.copied_bytes for one in found), sum(one.table_bytes for one in found)
+        return sum(one.transferred_bytes for one in found), sum(one.table_bytes for one in found)
 
-    def start_copy(self, replica: Replica, *, force: bool = False) -> asyncio.Task[None]:
+    def start_transfer(self, replica: Replica, *, force: bool = False) -> asyncio.Task[None]:
         """Start a snapshot transfer for *replica*, or return the task of the running transfer.
 
         Without *force*, the snapshot is discarded if the replica catches up from the log first.
@@ -138,16 +138,16 @@ class Fetcher:
         logger.info("copying group %d from another node", replica.id)
         # The catalogue needs no slot: it lists the tables, so it is copied immediately.
         async with contextlib.nullcontext() if replica.id == META_GROUP else self._slots:
-            copied, progress = await self._copy(replica, self._stored(replica.id))
-            while not (can_install(replica, copied) or self._is_futile(replica)):
+            snapshot, progress = await self._transfer(replica, self._stored(replica.id))
+            while not (can_install(replica, snapshot) or self._is_futile(replica)):
                 await asyncio.sleep(retry_s)
-                copied, progress = await self._copy(replica, progress)
+                snapshot, progress = await self._transfer(replica, progress)
             if self._is_futile(replica):
                 self._writer.discard(replica)
                 return
         # Outside the slot, so that other tables are copied while this one waits for a checkpoint.
-        await self._writer.install(replica, copied)
-        logger.info("installed snapshot of group %d at entry %d", replica.id, copied.index)
+        await self._writer.install(replica, snapshot)
+        logger.info("installed snapshot of group %d at entry %d", replica.id, snapshot.index)
 
     async def _replace(self, replica: Replica) -> None:
         """Replace a table with a new snapshot; the table stays in use meanwhile."""
@@ -155,47 +155,47 @@ class Fetcher:
         async with self._slots:
             progress = self._stored(replica.id)
             while True:
-                copied, progress = await self._copy(replica, progress)
+                snapshot, progress = await self._transfer(replica, progress)
                 if self._is_futile(replica):
                     break
                 # Briefly hold back new entries, until the snapshot has caught up and replaces the
                 # table.
                 replica.is_held = True
-                deadline_s = asyncio.get_running_loop().time() + limits.copy_hold_s_max
+                deadline_s = asyncio.get_running_loop().time() + limits.transfer_hold_s_max
                 try:
-                    while 0 < copied.index < replica.queued_index:
-                        copied, progress = await self._copy(replica, progress, deadline_s)
+                    while 0 < snapshot.index < replica.queued_index:
+                        snapshot, progress = await self._transfer(replica, progress, deadline_s)
                 except BaseException:
                     self._driver.handler.release(replica)
                     raise
                 if replica.failure:
                     break
-                if copied.index >= replica.queued_index:
-                    await self._writer.replace(replica, copied)
+                if snapshot.index >= replica.queued_index:
+                    await self._writer.replace(replica, snapshot)
                     logger.info(
-                        "replaced group %d with a snapshot at entry %d", replica.id, copied.index
+                        "replaced group %d with a snapshot at entry %d", replica.id, snapshot.index
                     )
                     return
                 self._driver.handler.release(replica)
             self._writer.discard(replica)
 
-    async def _copy(
-        self, replica: Replica, progress: CopyProgress, deadline_s: float | None = None
-    ) -> tuple[Snapshot, CopyProgress]:
+    async def _transfer(
+        self, replica: Replica, progress: TransferProgress, deadline_s: float | None = None
+    ) -> tuple[Snapshot, TransferProgress]:
         """Run a transfer to completion; return the snapshot's metadata and the progress.
 
         The snapshot's index is 0 if the transfer becomes futile, or if the next chunk does not
         arrive by *deadline_s*, which is on the event loop's clock.
         """
-        failed_count, backoff = 0, Backoff(retry_s, limits.copy_retry_s_max)
+        failed_count, backoff = 0, Backoff(retry_s, limits.transfer_retry_s_max)
         while not self._is_futile(replica):
             source = source_for(replica, self._driver.other_nodes, failed_count)
             response = await self._next_chunk(replica, source, progress, deadline_s)
             if response is not None and replica.id != META_GROUP:
                 added = await self._add(replica, response)
-                progress = added or CopyProgress()
+                progress = added or TransferProgress()
                 if added and response.is_last and response.is_restoring:
-                    added = await self._copy_staged(replica, source, response.index, deadline_s)
+                    added = await self._transfer_staged(replica, source, response.index, deadline_s)
                 response = response if added else None
             if response is None:
                 if deadline_s is not None:
@@ -212,11 +212,11 @@ class Fetcher:
                 return Snapshot(response.index, response.term, members, response.sources), progress
         return Snapshot(0, 0, replica.core.conf_state), progress
 
-    async def _copy_staged(
+    async def _transfer_staged(
         self, replica: Replica, source: int, index: int, deadline_s: float | None
-    ) -> CopyProgress | None:
+    ) -> TransferProgress | None:
         """Fetch the whole staged table as of *index*. Returns None if that fails."""
-        progress: CopyProgress | None = CopyProgress(index, is_staged=True)
+        progress: TransferProgress | None = TransferProgress(index, is_staged=True)
         while progress and not self._is_futile(replica):
             response = await self._next_chunk(replica, source, progress, deadline_s)
             if response is None:
@@ -238,17 +238,17 @@ class Fetcher:
         finally:
             await self._slots.acquire()
 
-    def _stored(self, group: int) -> CopyProgress:
+    def _stored(self, group: int) -> TransferProgress:
         """Return the stored progress of an unfinished transfer."""
-        for copy in copies(self._data):
-            if copy.group == group and not copy.is_installed:
-                return CopyProgress(
-                    copy.applied_index, copy.last, copy.incarnation, copy.byte_count
+        for transfer in stored_transfers(self._data):
+            if transfer.group == group and not transfer.is_installed:
+                return TransferProgress(
+                    transfer.applied_index, transfer.last, transfer.incarnation, transfer.byte_count
                 )
-        return CopyProgress()
+        return TransferProgress()
 
     async def _next_chunk(
-        self, replica: Replica, source: int, progress: CopyProgress, deadline_s: float | None
+        self, replica: Replica, source: int, progress: TransferProgress, deadline_s: float | None
     ) -> ChunkResponse | None:
         """Return the chunk after *progress*, or None if the node cannot send it in time."""
         with contextlib.suppress(TimeoutError):
@@ -257,7 +257,7 @@ class Fetcher:
         return None
 
     async def _request_chunk(
-        self, replica: Replica, source: int, progress: CopyProgress
+        self, replica: Replica, source: int, progress: TransferProgress
     ) -> ChunkResponse | None:
         request = ChunkRequest(
             group=replica.id,
@@ -294,7 +294,7 @@ class Fetcher:
 
     async def _add(
         self, replica: Replica, response: ChunkResponse, *, is_staged: bool = False
-    ) -> CopyProgress | None:
+    ) -> TransferProgress | None:
         """Store a chunk and return the new progress, or None if the transfer must start over."""
         code, _, payload = await self._writer.add(replica, response.chunk, is_staged=is_staged)
         if code:
@@ -302,9 +302,11 @@ class Fetcher:
                 "restarting the snapshot transfer of group %d: %s", replica.id, payload.decode()
             )
             return None
-        index, copied_bytes = PROGRESS.unpack_from(payload)
+        index, transferred_bytes = PROGRESS.unpack_from(payload)
         _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(response.chunk)
         last = payload[PROGRESS.size :]
-        progress = CopyProgress(index, last, incarnation, copied_bytes, table_bytes, is_staged)
+        progress = TransferProgress(
+            index, last, incarnation, transferred_bytes, table_bytes, is_staged
+        )
         self._progress[replica] = progress
         return progress

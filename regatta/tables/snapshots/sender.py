@@ -138,9 +138,9 @@ class Sender:
         return make_chunk(snapshot, self._driver.storage.log, replica, request, stalled)
 
     async def _pace(self, size: int) -> None:
-        """Wait so that the total rate of all transfers stays within `copy_bytes_per_second`."""
+        """Wait so that the total rate of all transfers stays within `transfer_bytes_per_second`."""
         now_s = clock.monotonic()
         wait_s = self._free_s - now_s
-        self._free_s = max(now_s, self._free_s) + size / limits.copy_bytes_per_second
+        self._free_s = max(now_s, self._free_s) + size / limits.transfer_bytes_per_second
         if wait_s > 0:
             await asyncio.sleep(wait_s)

@@ -40,8 +40,8 @@ LIMITS = {
     "changed_ranges_max": (2,),
     "searched_entries_max": (8,),
     "watch_entries_bytes_max": (100,),
-    "copy_entries_bytes_max": (200,),
-    "copy_bytes_per_second": (300, 20_000),
+    "transfer_entries_bytes_max": (200,),
+    "transfer_bytes_per_second": (300, 20_000),
     "compared_part_bytes": (200,),
     "backup_chunk_bytes": (50, 200),
     "backup_chunks_together": (1, 2),
@@ -141,7 +141,9 @@ def generate(
     flags = {name: value for one in FLAGS if draw.random() < 0.4 for name, value in one.items()}
     if "recopy" in used:  # it needs several nodes, chunks and moments
         setup["region" if "region" in setup else "hub"] = 3
-        limits |= {name: LIMITS[name][0] for name in ("page_bytes_max", "copy_bytes_per_second")}
+        limits |= {
+            name: LIMITS[name][0] for name in ("page_bytes_max", "transfer_bytes_per_second")
+        }
     if "recover" in chosen:  # it needs a node to lose
         setup[draw.choice([name for name in CLUSTERS if name in setup])] = 3
     repeats = not pairs and seed % REPEAT_PERIOD == 0

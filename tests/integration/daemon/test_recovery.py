@@ -51,7 +51,7 @@ main(sys.argv[3:])
 STINGY = """
 import sys
 from regatta.base import limits
-limits.copy_bytes_per_second = 1.0
+limits.transfer_bytes_per_second = 1.0
 from regatta.cli.main import main
 sys.exit(main())
 """

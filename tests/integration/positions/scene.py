@@ -38,8 +38,8 @@ LIMITS = {
     "follower_look_s": 0.1,
     "follower_retry_s": 0.1,
     "follower_compare_pause_s": 0.005,
-    "copy_offer_s": 0.1,
-    "copy_retry_s_max": 0.2,
+    "transfer_offer_s": 0.1,
+    "transfer_retry_s_max": 0.2,
 }
 
 

@@ -16,8 +16,8 @@ from regatta.raft import Entry, HardState
 from regatta.storage import RaftLog, ReadSnapshot, StateMachine
 from regatta.storage._env import Environment
 from regatta.storage._raftlog import GroupState
-from regatta.storage._snapshot_transfer import CopyState
-from regatta.storage.opening import Stores, mark, open_stores, prepare, reset_log_to_copy
+from regatta.storage._snapshot_transfer import TransferState
+from regatta.storage.opening import Stores, mark, open_stores, prepare, reset_log_to_snapshot
 from testing.processes import own_descriptors
 from tests.unit.storage.storage import GROUP, Applier, delete, keep_no_history, put, running, settle
 
@@ -335,7 +335,9 @@ def test_startup_resets_log_to_snapshot_installed_before_crash(
     environment = Environment(log_dir, checkpointed=True)
     RaftLog(environment, -1).replay()
     for _ in range(2):  # the next startup may crash too
-        reset_log_to_copy(environment, CopyState(GROUP, index, term, True, bytes(16), 0, b""))
+        reset_log_to_snapshot(
+            environment, TransferState(GROUP, index, term, True, bytes(16), 0, b"")
+        )
         log = RaftLog(environment, -1)
         assert (log.states()[GROUP], log.last_index(GROUP) or index) == (expected, last_index)
     environment.close()

@@ -9,7 +9,7 @@ from hypothesis import given, settings, strategies as st
 from regatta.cluster.replica.table_commands import sources_of
 from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, ResponseOp
 from regatta.storage import ReadSnapshot, StateMachine
-from regatta.storage._snapshot_transfer import copies
+from regatta.storage._snapshot_transfer import stored_transfers
 from regatta.tables.snapshots.chunks import HEAD, IS_LAST
 from testing.selection import examples
 from tests.unit.storage.commands import END, keys, put_op, sequences, txn_of, with_source
@@ -62,7 +62,7 @@ def replay(path: Path, history: list[Command], copied_at: int, split: bytes = LA
         applier.apply(put(LAST), *history[:copied_at])
         first = applier.next_index
         add(target, chunk(applier, [], split))
-        (there,) = copies(target.environment)
+        (there,) = stored_transfers(target.environment)
         applier.apply(*history[copied_at:])
         entries = [
             (index, command.SerializeToString(), read_outcome(machine.environment, GROUP, index))

@@ -41,7 +41,7 @@ cdef class ReadyHandler:
     cdef bytes _run_id
     cdef object _log
     cdef object _machines
-    cdef object _copies
+    cdef object _transfers
     cdef readonly CommitNotifier commit_notifier
     cdef object _send
     cdef object _on_broken

@@ -23,7 +23,7 @@ class Copy:
     is_foreign: bool = False  # the cluster has been rebuilt since
 
 
-class Copies(dict):
+class SnapshotInstaller(dict):
     """The last copy of each cluster."""
 
 
@@ -63,7 +63,7 @@ async def lose_volume(place):
             cluster.start(node)
         else:
             lose_all(place.world, cluster, {})
-            if copy := place.world.part(Copies).get(cluster.name):
+            if copy := place.world.part(SnapshotInstaller).get(cluster.name):
                 copy.is_foreign = True
             cluster.create()
     await asyncio.sleep(0.1)
@@ -78,7 +78,7 @@ async def copy_directories(place):
             copy_directory(node.host.directory, copy_of(node))
             node.is_known = False
         logs = {table: dict(log) for table, log in place.world.ledger.logs[cluster.name].items()}
-        place.world.part(Copies)[cluster.name] = Copy(
+        place.world.part(SnapshotInstaller)[cluster.name] = Copy(
             cluster.id, list(map(replace, cluster.nodes)), logs
         )
         cluster.start(*cluster.nodes)
@@ -88,7 +88,7 @@ async def copy_directories(place):
 @operation(Actor.FAULT)
 async def revert(place):
     """Start a node, or the whole cluster, from the last copy. Without one, make a copy instead."""
-    cluster, copies = place.cluster, place.world.part(Copies)
+    cluster, copies = place.cluster, place.world.part(SnapshotInstaller)
     if cluster.name not in copies:
         return await copy_directories(place)
     async with cluster.maintenance:

@@ -36,7 +36,7 @@ class Neighbours:
         for node in nodes:
             self._open(node)
         for node in nodes:
-            await self.engines[node].peers.wait_for_copies(lambda _: None)
+            await self.engines[node].peers.wait_for_transfers(lambda _: None)
             await self.engines[node].peers.catch_up()
 
     def _open(self, node: int) -> None:

@@ -17,7 +17,7 @@ from regatta.server.api.kv import KV
 from regatta.storage import ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.tables.engine import Engine, local_tables
-from regatta.tables.snapshots.chunk_writer import CopyWriter
+from regatta.tables.snapshots.chunk_writer import ChunkWriter
 from testing import virtual_time
 from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.unit.cluster.replica.fragile_core import FragileCore
@@ -77,7 +77,7 @@ def test_snapshot_install_ends_when_table_is_deleted(tmp_path: Path) -> None:
             await write(engine, put(b"key"))
             table = await engine.tables.for_write(TABLE)
             copied = Snapshot(table.applied + 1, 1, table.core.conf_state)
-            taking = asyncio.create_task(CopyWriter(engine._driver).install(table, copied))
+            taking = asyncio.create_task(ChunkWriter(engine._driver).install(table, copied))
             await asyncio.sleep(0)
             await engine.tables.delete(TABLE)
             await asyncio.wait_for(taking, TIMEOUT_S)

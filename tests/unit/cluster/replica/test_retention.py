@@ -97,7 +97,7 @@ def test_entries_are_retained_until_their_last_hold_is_removed():
 
 
 def test_hold_expires(monkeypatch):
-    monkeypatch.setattr(limits, "copy_log_hold_s", -1)
+    monkeypatch.setattr(limits, "chunk_log_hold_s", -1)
     node, replica = held_log()
     node.apply(replica, 100, 20)
     assert node.kept(replica) == 100

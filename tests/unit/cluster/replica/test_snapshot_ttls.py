@@ -36,7 +36,7 @@ def test_snapshot_transfer_preserves_expiry_times(
             return found
 
         nodes.on_question = respond
-        await nodes.engines[2].peers.copy_tables(only=TABLE)
+        await nodes.engines[2].peers.fetch_snapshots(only=TABLE)
         assert len(nodes.asked) > 2
         await write_at_random(nodes.engines[1], random, 20)
         await nodes.engines[2].catch_up(TABLE)

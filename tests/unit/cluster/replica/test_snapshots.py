@@ -25,8 +25,8 @@ def test_transfer_resumes_after_entries_were_held_too_long(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """On a large, busy table, restarting from the first key would never finish."""
-    monkeypatch.setattr(limits, "copy_hold_s_max", 0.3)
-    monkeypatch.setattr(limits, "copy_entries_bytes_max", 1)  # one entry per chunk
+    monkeypatch.setattr(limits, "transfer_hold_s_max", 0.3)
+    monkeypatch.setattr(limits, "transfer_entries_bytes_max", 1)  # one entry per chunk
 
     async def run() -> None:
         nodes = Wire(tmp_path)
@@ -44,7 +44,7 @@ def test_transfer_resumes_after_entries_were_held_too_long(
             return await ask(node, question)
 
         nodes.on_question = respond
-        await nodes.engines[2].peers.copy_tables(only=TABLE)
+        await nodes.engines[2].peers.fetch_snapshots(only=TABLE)
         assert [request.index for request in nodes.asked].count(0) == 1
         assert pairs(nodes.engines[2]) == pairs(nodes.engines[1])
         await nodes.close()
@@ -64,10 +64,10 @@ def test_invalid_chunks_are_retried_with_backoff(tmp_path: Path) -> None:
 
         nodes.on_question = respond
         with pytest.raises(TimeoutError):
-            await asyncio.wait_for(nodes.engines[2].peers.copy_tables(), 1)
+            await asyncio.wait_for(nodes.engines[2].peers.fetch_snapshots(), 1)
         assert 3 <= len(nodes.asked) < 10
         nodes.on_question = None
-        await nodes.engines[2].peers.copy_tables()
+        await nodes.engines[2].peers.fetch_snapshots()
         await nodes.close()
 
     virtual_time.run(run())
@@ -90,15 +90,15 @@ def test_all_nodes_see_snapshot_progress(tmp_path: Path) -> None:
             return await ask(node, question)
 
         nodes.on_question = respond
-        copying = asyncio.create_task(nodes.engines[2].peers.copy_tables())
-        await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2)[0])
-        copied, size = nodes.engines[1].status.copied_bytes(2)
-        assert (copied, size) == nodes.engines[2].status.copied_bytes(2)
+        copying = asyncio.create_task(nodes.engines[2].peers.fetch_snapshots())
+        await wait_until_async(lambda: nodes.engines[1].status.transferred_bytes(2)[0])
+        copied, size = nodes.engines[1].status.transferred_bytes(2)
+        assert (copied, size) == nodes.engines[2].status.transferred_bytes(2)
         assert 0.2 < copied / size < 0.5
         assert size > count * len(value)
         is_told.set()
         await copying
-        await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2) == (0, 0))
+        await wait_until_async(lambda: nodes.engines[1].status.transferred_bytes(2) == (0, 0))
         await nodes.close()
 
     virtual_time.run(run())
@@ -110,7 +110,7 @@ def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None
     async def run() -> None:
         nodes = Wire(tmp_path)
         await nodes.start(1, 2)
-        names = [b"bad %d" % number for number in range(limits.copies_at_once_max)]
+        names = [b"bad %d" % number for number in range(limits.transfers_at_once_max)]
         for name in (*names, TABLE):
             await write(nodes.engines[1], put(b"key"), table=name)
             await nodes.engines[2].catch_up(name)
@@ -122,10 +122,10 @@ def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None
 
         nodes.on_question = respond
         copying = [
-            asyncio.create_task(nodes.engines[2].peers.copy_tables(only=name)) for name in names
+            asyncio.create_task(nodes.engines[2].peers.fetch_snapshots(only=name)) for name in names
         ]
         await wait_until_async(lambda: len(nodes.asked) >= 2 * len(names))
-        await nodes.engines[2].peers.copy_tables(only=TABLE)
+        await nodes.engines[2].peers.fetch_snapshots(only=TABLE)
         nodes.on_question = None
         await asyncio.gather(*copying)
         await nodes.close()
@@ -163,7 +163,7 @@ def test_new_member_is_probed_once_per_heartbeat_during_its_transfer(tmp_path: P
 
 
 def test_snapshot_of_a_later_term_is_installed_once_that_term_is_known(tmp_path, monkeypatch):
-    monkeypatch.setattr(limits, "copy_hold_s_max", 0)
+    monkeypatch.setattr(limits, "transfer_hold_s_max", 0)
 
     async def run():
         nodes = Neighbours(tmp_path, (1, 2, 3))
@@ -182,7 +182,7 @@ def test_snapshot_of_a_later_term_is_installed_once_that_term_is_known(tmp_path,
 
         # Only the snapshot can bring the entries, as after a compaction.
         nodes.delays_s[MessageType.APP] = 60
-        copying = asyncio.create_task(nodes.engines[late].peers.copy_tables(only=TABLE))
+        copying = asyncio.create_task(nodes.engines[late].peers.fetch_snapshots(only=TABLE))
         await asyncio.sleep(0.05)
         nodes.deaf.clear()
         await asyncio.wait_for(copying, 30)

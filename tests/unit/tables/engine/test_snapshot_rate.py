@@ -14,7 +14,7 @@ from tests.unit.cluster.replica.nodes import TABLE, engine_in
 @pytest.mark.parametrize("for_backup", [False, True])
 @pytest.mark.parametrize("has_pairs", [False, True])
 def test_pairs_are_limited_and_entries_are_not(tmp_path, monkeypatch, has_pairs, for_backup):
-    monkeypatch.setattr(limits, "copy_bytes_per_second", 1)
+    monkeypatch.setattr(limits, "transfer_bytes_per_second", 1)
 
     async def seconds_for_second_chunk():
         async with engine_in(tmp_path) as engine:

@@ -9,7 +9,7 @@ from regatta.base import limits
 from regatta.base.errors import Reason
 from regatta.pb.peer_pb2 import ChunkRequest
 from regatta.raft import Snapshot, decode_conf_state
-from regatta.tables.snapshots.chunk_writer import CopyWriter
+from regatta.tables.snapshots.chunk_writer import ChunkWriter
 from regatta.tables.snapshots.chunks import IS_RESTORED, make_chunk
 from regatta.tables.snapshots.fetcher import PROGRESS
 from testing import virtual_time
@@ -51,7 +51,7 @@ async def transfer(engine, replica, writer, index=0):
 
 
 async def install_own_snapshot(engine, replica):
-    writer = CopyWriter(engine._driver)
+    writer = ChunkWriter(engine._driver)
     last = await transfer(engine, replica, writer)
     assert last.is_restoring
     await transfer(engine, replica, writer, last.index)
