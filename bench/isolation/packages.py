@@ -72,9 +72,9 @@ def packages(given: Options) -> None:
         return
     items = records(count)
     with Site(given) as site:
-        original = GoNode(site.new_directory(), site.certificate)
-        original.program = given.go_regatta.absolute()
-        nodes = {"Regatta": site.node(), "Go Regatta": site.enter_context(original)}
+        go_regatta = GoNode(site.new_directory(), site.certificate)
+        go_regatta.program = given.go_regatta.absolute()
+        nodes = {"Regatta": site.node(), "Go Regatta": site.enter_context(go_regatta)}
         for node in nodes.values():
             with node.channel() as channel:
                 for request in transactions(items, TABLE.encode()):

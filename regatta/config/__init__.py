@@ -8,9 +8,9 @@ from regatta.config.definitions import (
 )
 from regatta.config.loader import load
 from regatta.config.settings import (
+    AdminPortSettings,
     ApiSettings,
     KafkaSettings,
-    OperatorsSettings,
     RaftSettings,
     Settings,
 )
@@ -18,9 +18,9 @@ from regatta.config.settings import (
 __all__ = [
     "FLAGS",
     "LEADER_DEFAULTS",
+    "AdminPortSettings",
     "ApiSettings",
     "KafkaSettings",
-    "OperatorsSettings",
     "RaftSettings",
     "Settings",
     "default_cert_filename",

@@ -10,10 +10,10 @@ from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address, Values, quoted
 from regatta.config.kafka_topics import topic_tables
 from regatta.config.settings import (
+    AdminPortSettings,
     ApiSettings,
     MaintenanceSettings,
     MemorySettings,
-    OperatorsSettings,
     TablesSettings,
     TxnSettings,
 )
@@ -129,7 +129,7 @@ def given_path(values: Values, name: str) -> Path | None:
     return Path(values[name]) if values[name] else None
 
 
-def operators_settings(values: Values) -> OperatorsSettings:
+def admin_port_settings(values: Values) -> AdminPortSettings:
     """Return the validated rest.* flags."""
     endpoint: Endpoint | None = values["rest.address"]
     encrypted = endpoint is not None and endpoint.encrypted
@@ -144,7 +144,7 @@ def operators_settings(values: Values) -> OperatorsSettings:
     if values["rest.read-timeout"] <= 0:
         place = values.place("rest.read-timeout")
         raise usage_error(f"{place} must be positive", "Use a duration such as 5s.")
-    return OperatorsSettings(
+    return AdminPortSettings(
         address=endpoint.where if endpoint and isinstance(endpoint.where, Address) else None,
         encrypted=encrypted,
         ca_filename=given_path(values, "rest.ca-filename"),

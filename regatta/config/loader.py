@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from regatta.config.api import (
+    admin_port_settings,
     api_settings,
     maintenance_settings,
     memory_settings,
-    operators_settings,
     tables_settings,
     txn_settings,
 )
@@ -40,7 +40,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
         core_dumps=values["core-dumps"],
         log_level=values["log-level"],
         api=api_settings(values),
-        operators=operators_settings(values),
+        admin_port=admin_port_settings(values),
         console=ConsoleSettings(values["console.write"]),
         tables=tables_settings(values),
         maintenance=maintenance_settings(values),

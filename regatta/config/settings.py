@@ -1,7 +1,7 @@
 """The settings of a node, as a tree of immutable values.
 
 The flag `--api.cert-filename` becomes `settings.api.cert_filename`; durations are in seconds, and
-their names end in `_s`. `settings.operators` holds the `--rest.*` flags of the admin port.
+their names end in `_s`. `settings.admin_port` holds the `--rest.*` flags of the admin port.
 """
 
 from collections.abc import Mapping
@@ -39,7 +39,7 @@ class ApiSettings:
 
 
 @dataclass(frozen=True, slots=True)
-class OperatorsSettings:
+class AdminPortSettings:
     """Settings of the admin port, which serves metrics, health and the console."""
 
     address: Address | None  # None if the port is disabled
@@ -243,7 +243,7 @@ class Settings:
     core_dumps: bool
     log_level: str  # DEBUG, INFO, WARN or ERROR
     api: ApiSettings
-    operators: OperatorsSettings
+    admin_port: AdminPortSettings
     console: ConsoleSettings
     tables: TablesSettings
     maintenance: MaintenanceSettings

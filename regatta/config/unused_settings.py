@@ -33,8 +33,8 @@ def without_effect(values: Values) -> Iterator[str]:
 
 def without_others(values: Values) -> Iterator[str]:
     """Yield warnings for settings that depend on a missing setting, or that another replaces."""
-    api, operators = values["api.address"], values["rest.address"]
-    is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, operators))
+    api, admin_port = values["api.address"], values["rest.address"]
+    is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, admin_port))
     kafka = [name for name in values if name.startswith("kafka.")]
     etcd = [name for name in values if name.startswith("etcd.")]
     # The other flags take effect once a switchover makes the cluster follow.
@@ -74,7 +74,7 @@ def without_others(values: Values) -> Iterator[str]:
             not is_encrypted,
             "without TLS: use https:// in --api.address",
         ),
-        (["console.write", "rest.read-timeout"], not operators, "without --rest.address"),
+        (["console.write", "rest.read-timeout"], not admin_port, "without --rest.address"),
         (
             ["tables.token", "tables.token-filename"],
             not values["tables.enabled"],

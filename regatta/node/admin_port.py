@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 quick_start_s = 0.3
 
 
-class OperatorsPort:
+class AdminService:
     """Serves the admin port from early in startup until after the API port has closed.
 
     aiohttp takes as long to load as the rest of a node. So it is loaded once clients are served, or
@@ -40,7 +40,7 @@ class OperatorsPort:
         """Read the certificates, if there are any. Raises StartError."""
         self._settings = settings
         self._view = view
-        self.tls = operators_tls(settings)
+        self.tls = admin_port_tls(settings)
         self._sockets: list[socket.socket] = []
         self._health = HealthSocket(view.health_problem)
         self._clients_are_served = asyncio.Event()
@@ -53,20 +53,22 @@ class OperatorsPort:
         If the default port is in use, the node runs without an admin port. Raises StartError if a
         configured address cannot be bound.
         """
-        address = self._settings.operators.address
+        address = self._settings.admin_port.address
         example = "--rest.address=http://127.0.0.1:9079"
         try:
             if address is not None:
                 with suggesting_address(example):
                     self._sockets = await bind(*address)
                 address = address._replace(port=self._sockets[0].getsockname()[1])
-                log.info("serving metrics and health on %s", operators_url(self._settings, address))
+                log.info(
+                    "serving metrics and health on %s", admin_port_url(self._settings, address)
+                )
         except StartError as error:
-            if self._settings.operators.address_given:
+            if self._settings.admin_port.address_given:
                 raise
             log.warning("no metrics: %s; choose another address, such as %s", error, example)
             address = None
-        if path := self._settings.operators.health_socket:
+        if path := self._settings.admin_port.health_socket:
             await self._health.open(path, log)
         self._opening = asyncio.create_task(self._open())
         return address
@@ -76,13 +78,13 @@ class OperatorsPort:
             async with asyncio.timeout(quick_start_s):
                 await self._clients_are_served.wait()
         module = await asyncio.to_thread(importlib.import_module, "regatta.server.admin.port")
-        view, timeout_s = self._view, self._settings.operators.read_timeout_s
+        view, timeout_s = self._view, self._settings.admin_port.read_timeout_s
         hosts = own_hosts(self._settings.api)
         admin: AdminPort = module.AdminPort(
             *(view.problem, view.scrape, timeout_s, view.notice, hosts, view.health_problem),
             self._serve_console,
         )
-        is_default = not self._settings.operators.address_given
+        is_default = not self._settings.admin_port.address_given
         await admin.serve(self._sockets, self.tls, guards_loopback=is_default)
         return admin
 
@@ -99,7 +101,7 @@ class OperatorsPort:
         from regatta.server.console.site import Site
 
         settings, wanted = self._settings, required_names_of(self._settings.api)
-        if settings.operators.address_given:
+        if settings.admin_port.address_given:
             is_local = all(map(is_loopback, self._sockets))
             admission = ConsoleAuthorizer(settings, wanted, is_local=is_local)
         else:
@@ -125,14 +127,14 @@ class OperatorsPort:
             bound.close()
 
 
-def operators_tls(settings: Settings) -> ssl.SSLContext | None:
+def admin_port_tls(settings: Settings) -> ssl.SSLContext | None:
     """Return the TLS context of the admin port, or None if it uses plaintext."""
-    api, operators = settings.api, settings.operators
-    if not operators.encrypted:
+    api, admin_port = settings.api, settings.admin_port
+    if not admin_port.encrypted:
         return None
-    return tls_context(api.cert_filename, api.key_filename, operators.ca_filename, ["http/1.1"])
+    return tls_context(api.cert_filename, api.key_filename, admin_port.ca_filename, ["http/1.1"])
 
 
-def operators_url(settings: Settings, address: Address) -> str:
+def admin_port_url(settings: Settings, address: Address) -> str:
     """Return the URL of the admin port, without a path."""
-    return str(Endpoint(address, settings.operators.encrypted))
+    return str(Endpoint(address, settings.admin_port.encrypted))

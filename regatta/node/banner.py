@@ -90,11 +90,11 @@ def banner(settings: Settings, endpoint: Endpoint) -> str:
     facts = {"data": str(settings.raft.data_dir), "Raft log": str(settings.raft.log_dir)}
     if endpoint.encrypted:
         facts["certificate"] = str(settings.api.cert_filename)
-    if settings.operators.address:
-        listening = Endpoint(settings.operators.address, settings.operators.encrypted)
-        operators = f"{listening.scheme}://{reachable(listening)}"
-        facts["console"] = f"{operators}/console"
-        facts["metrics"] = f"{operators}/metrics"
+    if settings.admin_port.address:
+        listening = Endpoint(settings.admin_port.address, settings.admin_port.encrypted)
+        admin_port = f"{listening.scheme}://{reachable(listening)}"
+        facts["console"] = f"{admin_port}/console"
+        facts["metrics"] = f"{admin_port}/metrics"
     facts["to stop"] = "Ctrl-C"
     lines = ["", f"Regatta is ready: gRPC and REST on {endpoint}", ""]
     lines += [f"{label:<{label_width}}{text}" for label, text in facts.items()]

@@ -26,7 +26,7 @@ from regatta.config import KafkaSettings, RaftSettings, Settings
 from regatta.config.settings import ReplicationSettings
 from regatta.etcd.request_limits import allow_forwarded_writes
 from regatta.node import banner, configured_tables, leaving
-from regatta.node.admin_port import OperatorsPort
+from regatta.node.admin_port import AdminService
 from regatta.node.etcd_port import EtcdForwarding, EtcdPort, PortParts, open_etcd_port
 from regatta.node.joining import Joining, join_cluster, wait_for_permission
 from regatta.node.peer_addresses import cluster_config, own_member, peer_tls
@@ -56,7 +56,7 @@ from regatta.server.api._native_rest import NativeRest
 from regatta.server.api.backups import Backups
 from regatta.server.api.cluster import ClusterService
 from regatta.server.api.follower_kv import FollowerKV
-from regatta.server.api.go_replication import original_services
+from regatta.server.api.go_replication import go_regatta_services
 from regatta.server.api.health import HealthService
 from regatta.server.api.history import HistoryService
 from regatta.server.api.maintenance import Maintenance
@@ -108,7 +108,7 @@ class Node:
         self._link = link_of(settings.replication)
         self._stop = Shutdown(asyncio.get_running_loop(), log)
         self._view = NodeStatus()
-        self._operators = OperatorsPort(settings, self._view)
+        self._admin_port = AdminService(settings, self._view)
         self._joining: Joining | None = None  # set in a cluster
         self._replica: ReplicaSetNode | None = None  # set in a replica set
         self._etcd: EtcdPort | None = None  # set once the node serves etcd's API
@@ -117,10 +117,10 @@ class Node:
 
     async def run(self) -> int:
         """Serve until there is a reason to stop, and return the exit code."""
-        address = await self._operators.bind(self._log)
+        address = await self._admin_port.bind(self._log)
         # The configured port may be 0, or taken by another process.
-        operators = replace(self._settings.operators, address=address)
-        self._settings = replace(self._settings, operators=operators)
+        admin_port = replace(self._settings.admin_port, address=address)
+        self._settings = replace(self._settings, admin_port=admin_port)
         try:
             if not await self._stop.finishes(self._choose_id()):
                 return self._stop.exit_code
@@ -134,7 +134,7 @@ class Node:
             async with running_engine(stores, engine, self._log), self._exit_stack:
                 await self._serve(stores, engine)
         finally:
-            await self._operators.close()
+            await self._admin_port.close()
         return self._stop.exit_code
 
     async def _choose_id(self) -> None:
@@ -177,7 +177,7 @@ class Node:
         parts, health = await self._open_services(engine, roles, peers, own)
         self._exit_stack.callback(self._view.close)
         self._view.serving(parts)
-        await self._operators.serve()
+        await self._admin_port.serve()
         hosts = [host for host, _ in parts.listener.addresses]
         endpoint = with_port_of(self._settings.api.address, parts.listener)
         banner.announce(self._settings, endpoint, hosts, self._log)
@@ -270,7 +270,7 @@ class Node:
     def _watch_files(self) -> tuple[Expiry | None, Expiry | None]:
         """Start reloading changed certificates and permissions; return the expiry watchers."""
         api, raft = self._settings.api, self._settings.raft
-        shown = self._clients_tls or self._operators.tls  # both have the same certificate
+        shown = self._clients_tls or self._admin_port.tls  # both have the same certificate
         expiry = Expiry(shown, api.cert_filename, self._log) if shown else None
         peer_expiry = peer_expiry_of(raft, self._nodes_tls, self._log)
         for watched in (expiry, peer_expiry, self._followers.expiry, self._permissions):
@@ -457,7 +457,7 @@ def build_router(
         HistoryService(engine, read_only, follower, age_s_max),
         StagingService(engine, read_only, follower),
         EtcdForwarding(engine, follower, read_only),
-        *original_services(engine, replication.leader.offers),
+        *go_regatta_services(engine, replication.leader.offers),
     ]
     if settings.tables.enabled:
         refill = topics.refill if topics else None

@@ -30,11 +30,11 @@ class Copier:
         async with self._copies:
             await follower.connected.wait()
             received = follower.tables[name].copied_write
-            if not follower.follows_original and await self._rewind(replica, name):
+            if not follower.follows_go_regatta and await self._rewind(replica, name):
                 log.warning("rewound table %s with its history", table_name(name))
                 return
-            is_verified = not follower.follows_original and await self._verify(name)
-            source = follower.poller.copy if follower.follows_original else follower.link.copy
+            is_verified = not follower.follows_go_regatta and await self._verify(name)
+            source = follower.poller.copy if follower.follows_go_regatta else follower.link.copy
             copy = TableCopy(self._engine, replica, name, follower.path[0], received)
             stops_at_swap = name not in self._restarted  # the leader's history may fail again
             try:

@@ -237,7 +237,7 @@ class Follower:
     # Tables.
 
     @property
-    def follows_original(self) -> bool:
+    def follows_go_regatta(self) -> bool:
         """Whether the leader is Go Regatta."""
         return self.path == PATH
 

@@ -123,7 +123,7 @@ class UpstreamWriter:
         """
         end_s = asyncio.get_running_loop().time() + time_share * left_s
         before = self._origin(name).revision
-        if self._follower.follows_original:
+        if self._follower.follows_go_regatta:
             check_known(path, request)
         else:  # the fields have the same numbers in all requests
             by = self._follower.name.encode()
@@ -224,7 +224,7 @@ class UpstreamWriter:
         table = follower.tables.get(name)
         if table is not None and table.gone_s is None:
             return table.state is not FollowState.HALTED
-        if follower.accepts_writes or follower.follows_original:
+        if follower.accepts_writes or follower.follows_go_regatta:
             return True
         with suppress(RegattaError):  # the leader may be too old to tell
             return await follower.will_follow(name)

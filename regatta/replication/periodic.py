@@ -72,7 +72,7 @@ class Checks:
                     farewell = ReportRequest(node=last.node, own=last.own, has_left=True)
                     last = None
                     await follower.link.report(farewell)
-                elif follower.connected.is_set() and not follower.follows_original:
+                elif follower.connected.is_set() and not follower.follows_go_regatta:
                     last = self._own_report()
                     await follower.link.report(last)
             with suppress(TimeoutError):
@@ -125,7 +125,7 @@ class Checks:
         compared = set()
         for name in names:
             table = self._follower.tables.get(name)
-            if table and table.position is not None and not self._follower.follows_original:
+            if table and table.position is not None and not self._follower.follows_go_regatta:
                 with suppress(RegattaError):  # retried in the next round
                     await self._compare(table, table.position.incarnation)
                     compared.add(name)

@@ -18,7 +18,7 @@ HEAD = Struct("<Q")
 chunk_bytes = 1 << 20  # size of each write
 
 
-def rewrite_for_original(path: Path) -> None:
+def rewrite_for_go_regatta(path: Path) -> None:
     """Rewrite a backup file in place for Go Regatta. Raises OSError."""
     deletions, new = Deletions(path), path.with_name(f"{path.name}.new")
     try:

@@ -30,7 +30,7 @@ class ReportedNode:
 
     def admin_get(self, path: str) -> str:
         """Return the response to a GET on the admin port. Raises OSError or NotAvailable."""
-        port = self.settings.operators
+        port = self.settings.admin_port
         if port.address is None:
             raise NotAvailable("the admin port is disabled: --rest.address is empty")
         host = local_host(port.address)

@@ -17,7 +17,7 @@ from regatta.cli.backup_files.common import (
     print_list,
     storage_of,
 )
-from regatta.cli.backup_files.go_format import rewrite_for_original
+from regatta.cli.backup_files.go_format import rewrite_for_go_regatta
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS, CommandError
@@ -54,7 +54,7 @@ def run(arguments: Sequence[str]) -> int:
     storage = storage_of(
         *(options, report),
         may_create=not (options.list or only_verifies),
-        rewrite=rewrite_for_original if options.for_regatta else None,
+        rewrite=rewrite_for_go_regatta if options.for_regatta else None,
     )
     check_flags(options, storage, only_verifies=only_verifies)
     if options.list:

@@ -106,7 +106,7 @@ def start(settings: Settings, config_path: Path | None) -> int:
     for warning in (*settings.warnings, *installation.warnings()):
         log.warning(warning)
     try:
-        if settings.api.address.encrypted or settings.operators.encrypted:
+        if settings.api.address.encrypted or settings.admin_port.encrypted:
             certificate.prepare(settings.api, log, dev_mode=settings.dev_mode)
         return uvloop.run(serve(settings, log), loop_factory=Loop)
     except (StartError, KeyboardInterrupt):

@@ -52,7 +52,7 @@ class Converter:
     @property
     def _is_full(self) -> bool:
         count = len(self._entries.sequence)
-        return self._size >= limits.follower_batch_bytes or count >= limits.original_slice_entries
+        return self._size >= limits.follower_batch_bytes or count >= limits.go_regatta_slice_entries
 
     def _is_pending(self, compare: Compare) -> bool:
         pending = self._pending

@@ -56,7 +56,7 @@ class SnapshotReader:
 
     def _next(self) -> Command | None:
         size = int.from_bytes(self._records[:SIZE_BYTES], "little")
-        if size > limits.original_entry_bytes_max:
+        if size > limits.go_regatta_entry_bytes_max:
             raise ValueError(f"a record has {size} bytes")
         if len(self._records) < SIZE_BYTES + size:
             return None
@@ -99,7 +99,7 @@ async def load(
     if request.position.incarnation:
         raise OutOfRange("the leader cannot resume the copy, so it starts again")
     name, position = request.position.table, TablePosition(incarnation=os.urandom(16), revision=1)
-    reader, timeout_s = SnapshotReader(skipped), limits.original_snapshot_s_max
+    reader, timeout_s = SnapshotReader(skipped), limits.go_regatta_snapshot_s_max
     had_empty_key = await may_have_empty_key(link, name)
     chunks = link.stream(STREAM, SnapshotRequest(table=name), SnapshotChunk, timeout_s)
     async with aclosing(chunks):

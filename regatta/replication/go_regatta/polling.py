@@ -46,9 +46,9 @@ class PolledTable:
     problem: str = ""  # why the last poll failed
     is_stuck: bool = False  # the leader has the next entry, but did not send it
     due_s: float = 0.0
-    # Between polls that find no change. After a change, the pause is original_poll_s.
+    # Between polls that find no change. After a change, the pause is go_regatta_poll_s.
     idle: Backoff = field(
-        default_factory=lambda: Backoff(2 * limits.original_poll_s, limits.original_poll_s_max)
+        default_factory=lambda: Backoff(2 * limits.go_regatta_poll_s, limits.go_regatta_poll_s_max)
     )
 
 
@@ -134,7 +134,7 @@ class Poller:
         self._wake.clear()
         soonest = sorted((one.due_s, name) for name, one in self._tables.items())
         now_s = clock.monotonic()
-        names = [name for due_s, name in soonest[: limits.original_polls_max] if due_s <= now_s]
+        names = [name for due_s, name in soonest[: limits.go_regatta_polls_max] if due_s <= now_s]
         if not names:
             with suppress(TimeoutError):
                 async with asyncio.timeout(min(soonest[0][0] if soonest else end_s, end_s) - now_s):
@@ -164,7 +164,7 @@ class Poller:
         table.is_stuck = is_behind and table.revision > revision and not has_entries
         if position and found.leader_index > revision:
             table.idle.reset()
-            table.due_s = min(table.due_s, asked_s + limits.original_poll_s)
+            table.due_s = min(table.due_s, asked_s + limits.go_regatta_poll_s)
         return found if position else None
 
     async def _read(

@@ -123,7 +123,9 @@ class TableServer:
             position = RevisionPosition(self._incarnation, self._revision, log_index=self._index)
             reader = open_log(snapshot, replica, table, position)
             changes, self._index, self._revision = reader.changes(
-                reader.index + limits.original_slice_entries, limits.follower_batch_bytes, ALL_KEYS
+                reader.index + limits.go_regatta_slice_entries,
+                limits.follower_batch_bytes,
+                ALL_KEYS,
             )
             return changes
 
@@ -137,7 +139,7 @@ def responses_of(changes: list[bytes], revisions: range, last: int) -> Iterator[
     response, size = ReplicateResponse(leader_index=last), 0
     for revision in revisions:
         command = Command(type=Command.SEQUENCE, sequence=effects[revision], leader_index=revision)
-        if command.ByteSize() > limits.original_entry_bytes_max:
+        if command.ByteSize() > limits.go_regatta_entry_bytes_max:
             raise OutOfRange
         response.commands_response.commands.add(leader_index=revision, command=command)
         size += command.ByteSize()

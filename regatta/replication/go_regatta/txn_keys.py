@@ -53,7 +53,7 @@ class SkippedKeys:
 
     def add(self, key: bytes) -> None:
         """Record a key that the leader may have."""
-        if len(self._keys) < limits.original_skipped_keys_max:
+        if len(self._keys) < limits.go_regatta_skipped_keys_max:
             self._keys.add(self._stem(key))
         elif self._stem(key) not in self._keys:
             self._has_overflowed = True

@@ -14,7 +14,7 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.registry import Collector
 
 from regatta.server.admin.metrics import buckets, call_metrics
-from regatta.server.admin.node_parts import NodeParts, SecondApi
+from regatta.server.admin.node_parts import EtcdPortState, NodeParts
 
 SYNCS = {
     "log": ("etcd_disk_wal_fsync_duration_seconds", "Duration of the syncs of the Raft log."),
@@ -22,7 +22,7 @@ SYNCS = {
 }
 
 
-def render(node: NodeParts, port: SecondApi, accept: str) -> tuple[bytes, str]:
+def render(node: NodeParts, port: EtcdPortState, accept: str) -> tuple[bytes, str]:
     """Return the metrics in the format of an Accept header, and the content type. Thread-safe."""
     registry = CollectorRegistry()
     ProcessCollector(registry=registry)
@@ -34,7 +34,7 @@ def render(node: NodeParts, port: SecondApi, accept: str) -> tuple[bytes, str]:
 class EtcdCollector(Collector):
     """Produces the metrics for prometheus-client. What the node does not measure is left out."""
 
-    def __init__(self, node: NodeParts, port: SecondApi) -> None:
+    def __init__(self, node: NodeParts, port: EtcdPortState) -> None:
         self._node, self._port = node, port
 
     def describe(self) -> Iterable[Metric]:

@@ -27,7 +27,7 @@ class KeySpaceFigures(NamedTuple):
     dropped_proposals: int | None
 
 
-class SecondApi(Protocol):
+class EtcdPortState(Protocol):
     """The port that serves etcd's API."""
 
     @property
@@ -62,7 +62,7 @@ class NodeParts:
     peers: Transport | None  # None without a cluster
     peer_expiry: Expiry | None  # None if peer connections do not use TLS
     replication: Replication
-    etcd: SecondApi | None = None
+    etcd: EtcdPortState | None = None
 
     @property
     def routers(self) -> list[Router]:

@@ -27,7 +27,7 @@ STREAM = Policy(
     None,
     lambda request: limits.follower_chunk_bytes,
     request_bytes_max=limits.short_request_bytes_max,
-    idle_s_max=limits.original_reading_s_max,
+    idle_s_max=limits.go_regatta_reading_s_max,
 )
 
 
@@ -112,6 +112,6 @@ class LogService(Handlers):
         return server.entries(request.leader_index - 1, context.clearance(request.table))
 
 
-def original_services(engine: Engine, offers: Offers) -> list[Service]:
+def go_regatta_services(engine: Engine, offers: Offers) -> list[Service]:
     """Return the three services."""
     return [Metadata(engine, offers), SnapshotService(engine, offers), LogService(engine, offers)]

@@ -185,7 +185,7 @@ class Leader:
         follower = self._follower
         if name in follower.tables and not follower.is_gone(name):
             return True
-        if follower.is_local(name) or follower.follows_original:
+        if follower.is_local(name) or follower.follows_go_regatta:
             return False
         with suppress(Unimplemented):
             return await follower.will_follow(name, relay_timeout_s(context))

@@ -51,7 +51,7 @@ def why_closed(settings: Settings, *, is_local: bool) -> str:
 
     *is_local* is whether only the node's own machine can reach the console.
     """
-    api, operators = settings.api, settings.operators
+    api, admin_port = settings.api, settings.admin_port
     if api.ca_filename is not None:
         return "" if takes_same_certificates(settings) else NEEDS_CERTIFICATE
     if api.access_filename is not None:
@@ -61,13 +61,13 @@ def why_closed(settings: Settings, *, is_local: bool) -> str:
             reason="not every local user may access the API's Unix socket"
         )
     if not is_local:
-        return NEEDS_PERMISSIONS.format(reason=f"other machines can reach {operators.address}")
+        return NEEDS_PERMISSIONS.format(reason=f"other machines can reach {admin_port.address}")
     return ""
 
 
 def takes_same_certificates(settings: Settings) -> bool:
     """Return whether the admin port requires client certificates that the API port accepts."""
-    wanted, shown = settings.api.ca_filename, settings.operators.ca_filename
-    if wanted is None or shown is None or not settings.operators.encrypted:
+    wanted, shown = settings.api.ca_filename, settings.admin_port.ca_filename
+    if wanted is None or shown is None or not settings.admin_port.encrypted:
         return False
     return wanted.resolve() == shown.resolve()

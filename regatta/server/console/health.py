@@ -9,7 +9,7 @@ from regatta.base import clock
 from regatta.config import Settings
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address, parse_address
-from regatta.config.settings import OperatorsSettings
+from regatta.config.settings import AdminPortSettings
 from regatta.server.admin import NodeParts, NodeStatus
 from regatta.server.api.call_context import Context
 from regatta.server.console.following import describe_follower
@@ -68,28 +68,28 @@ def members_of(node: NodeParts, settings: Settings, problem: str) -> list[dict[s
             "problem": problem
             if member.id == reconciler.own.id
             else reconciler.obstacle(member.id),
-            "console": console_of(member.address, reconciler.own.address, settings.operators),
+            "console": console_of(member.address, reconciler.own.address, settings.admin_port),
         }
         for member in reconciler.members
     ]
 
 
-def console_of(address: str, own: str, operators: OperatorsSettings) -> str:
+def console_of(address: str, own: str, admin_port: AdminPortSettings) -> str:
     """Return the console URL of the node with the peer *address*, or "" if it is unknown.
 
     Nodes do not exchange their admin addresses, so this assumes the same port on every host. That
     gives no URL for a node on the same host as *own*, this node's peer address.
     """
-    if operators.address is None:
+    if admin_port.address is None:
         return ""
     try:
         host, own_host = parse_address(address).host, parse_address(own).host
     except ValueError:  # the node's address is not known yet
         return ""
-    if host == own_host or (is_local(operators.address.host) and not is_local(host)):
+    if host == own_host or (is_local(admin_port.address.host) and not is_local(host)):
         return ""
-    place = Address(host, operators.address.port)
-    return f"{Endpoint(place, operators.encrypted)}/console"
+    place = Address(host, admin_port.address.port)
+    return f"{Endpoint(place, admin_port.encrypted)}/console"
 
 
 def is_local(host: str) -> bool:

@@ -38,7 +38,7 @@ class Acceptor:
         slots: Slots,
         wrong_protocol: WrongProtocol,
         make_connection: Callable[[Slot], asyncio.BaseProtocol],
-        descriptors_left: int = limits.operators_descriptors,
+        descriptors_left: int = limits.admin_port_descriptors,
     ) -> None:
         """Start accepting, and call *make_connection* after each TLS handshake.
 

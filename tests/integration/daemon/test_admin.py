@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from regatta.base.limits import operators_descriptors
+from regatta.base.limits import admin_port_descriptors
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.server.admin.port import AdminPort, connections_max
 from regatta.server.net.listener import bind
@@ -322,7 +322,7 @@ def test_cross_site_requests_are_rejected(stopped_daemon: Daemon) -> None:
 @pytest.mark.long
 def test_admin_port_responds_when_clients_exhaust_descriptors(daemon: Daemon) -> None:
     used = max(int(name) for name in os.listdir(f"/proc/{daemon.process_id}/fd"))
-    most = used + operators_descriptors + 20
+    most = used + admin_port_descriptors + 20
     resource.prlimit(daemon.process_id, resource.RLIMIT_NOFILE, (most, most))
     with contextlib.ExitStack() as clients:
         for _ in range(100):

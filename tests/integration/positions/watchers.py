@@ -15,7 +15,7 @@ from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.positions.contents import TABLE, Pairs
 from tests.integration.positions.readers import NOT_OFFERED, Ending, Reader, Resumed
 from tests.integration.positions.scene import Trait
-from tests.integration.replication.go_regatta import OriginalFollower, selected
+from tests.integration.replication.go_regatta import GoRegattaFollower, selected
 
 BARE_REVISION = {
     Trait.REUSES_REVISIONS: "its protocol names a position by a bare revision, which a node that "
@@ -192,12 +192,12 @@ class GoFollower(Reader):
     left_out = BARE_REVISION | NOT_OFFERED
 
     def pause(self) -> None:
-        self._paused = OriginalFollower(self.scene.serving, self.scene.site.stack)
+        self._paused = GoRegattaFollower(self.scene.serving, self.scene.site.stack)
         assert self.scene.contents.has_last_change(self._paused.follow())
 
     def finish(self) -> Ending:
         # A new connection, since the node may have restarted.
-        follower = OriginalFollower(self.scene.serving, self.scene.site.stack)
+        follower = GoRegattaFollower(self.scene.serving, self.scene.site.stack)
         follower.pairs, follower.index = self._paused.pairs, self._paused.index
         wait_until(lambda: self.scene.contents.has_last_change(follower.follow()), "the last write")
         return Ending(follower.pairs, follower.snapshot_count > 0)

@@ -25,7 +25,7 @@ NAME, WRITERS = "table", 32
 QUICKLY = "poll-interval=200ms", "reconcile-interval=1s", "lease-interval=1s"
 
 
-def start_original(site: Site, program: str, port: int, *flags: str) -> Client:
+def start_go_regatta(site: Site, program: str, port: int, *flags: str) -> Client:
     (place := site.directory / flags[0]).mkdir()
     raft, running = f"127.0.0.1:{free_port()}", Program(place)
     running.run(
@@ -152,7 +152,7 @@ def let_it_follow(site: Site, program: str, count: int) -> None:
     flags += [f"--replication.ca-filename={site.certificate.certificate_path}"]
     run_steps(
         *(site.client(core), backups(site, program, core.port)),
-        lambda: start_original(site, program, free_port(), "follower", *flags),
+        lambda: start_go_regatta(site, program, free_port(), "follower", *flags),
         *(write_mixed, count, lambda _: None),
     )
 
@@ -169,7 +169,7 @@ def follow_it(site: Site, program: str, count: int) -> None:
         wait_for_state(here, NAME, "has changes that the leader has lost")
         here.tables.delete(NAME)
 
-    there = start_original(site, program, port, "leader", f"--replication.address={address}")
+    there = start_go_regatta(site, program, port, "leader", f"--replication.address={address}")
     run_steps(there, backups(site, program, port), follow, write_plainly, count, copy_anew)
 
 

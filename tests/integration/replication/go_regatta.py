@@ -93,7 +93,7 @@ def packed(commands: Iterable[Command]) -> bytes:
     return bytes(cramjam.snappy.compress(records))
 
 
-class OriginalLeader:
+class GoRegattaLeader:
     """A fake Go Regatta leader cluster that serves one table, "table"."""
 
     def __init__(self, stack: ExitStack) -> None:
@@ -179,7 +179,7 @@ class OriginalLeader:
         return entries[: count if self.has_log_cache else max(count, 1)]
 
 
-class OriginalFollower:
+class GoRegattaFollower:
     """A fake Go Regatta follower that fetches the table "table" from a node on each follow()."""
 
     def __init__(self, node: Daemon, stack: ExitStack, token: str = "") -> None:

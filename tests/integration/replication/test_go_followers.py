@@ -10,7 +10,7 @@ from regatta.pb import replication_pb2 as pb
 from testing.waiting import wait_until
 from tests.integration.auth import files
 from tests.integration.replication.clusters import Site, wait_until_equal, write_anything
-from tests.integration.replication.go_regatta import OriginalFollower
+from tests.integration.replication.go_regatta import GoRegattaFollower
 
 pytestmark = pytest.mark.long
 
@@ -27,7 +27,7 @@ def test_every_write_arrives_as_puts_and_deletes_even_via_follower_cluster(site:
     there, here, draw = site.client(core), site.client(region), random.Random(1)
     table = there.table("table")
     table.put("ends", "soon", ttl_s=1)
-    followers = [OriginalFollower(node, site.stack) for node in (core, region)]
+    followers = [GoRegattaFollower(node, site.stack) for node in (core, region)]
     for count in 1, 5, 600:
         for _ in range(count):
             write_anything(table, draw)
@@ -42,7 +42,7 @@ def test_every_write_arrives_as_puts_and_deletes_even_via_follower_cluster(site:
 
 def test_snapshot_loses_no_key_and_concurrent_changes_follow(site: Site) -> None:
     site.start(core := site.node("core"))
-    table, follower = site.client(core).table("table"), OriginalFollower(core, site.stack)
+    table, follower = site.client(core).table("table"), GoRegattaFollower(core, site.stack)
     draw = random.Random(1)
     table.update({f"{number:05}": draw.randbytes(4000) for number in range(6000)})
     chunks = follower.snapshot()
@@ -56,7 +56,7 @@ def test_snapshot_loses_no_key_and_concurrent_changes_follow(site: Site) -> None
 
 def test_replaced_table_is_copied_again(site: Site) -> None:
     site.start(core := site.node("core"))
-    there, follower = site.client(core), OriginalFollower(core, site.stack)
+    there, follower = site.client(core), GoRegattaFollower(core, site.stack)
     there.table("table").put("first", "1")
     (backup := site.directory / "backup").mkdir()
     there.backup(backup)
@@ -84,7 +84,7 @@ def test_table_list_has_only_readable_tables_and_is_never_empty(site: Site) -> N
     permissions = files.write(site.directory / "rights.yaml", subjects)
     site.start(core := site.node("core", f"--api.access-filename={permissions}"))
     there = site.client(core, token="operator")
-    follower = OriginalFollower(core, site.stack, "region")
+    follower = GoRegattaFollower(core, site.stack, "region")
     there.table("table").put("key", "1")
     assert code_of(follower.tables) == grpc.StatusCode.UNAVAILABLE
     there.table("open").put("key", "1")

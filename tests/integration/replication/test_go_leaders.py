@@ -15,7 +15,7 @@ from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.fuzz.mutation import mutate_bytes
 from tests.integration.replication.clusters import Site, content, state_of, wait_for_state
-from tests.integration.replication.go_regatta import OriginalLeader, packed
+from tests.integration.replication.go_regatta import GoRegattaLeader, packed
 
 
 def put(key: bytes, value: bytes = b"1") -> Command:
@@ -39,15 +39,15 @@ def any_command(draw: random.Random) -> Command:
     return draw.choice([put(key, value), deleted, *[Command(type=Command.TXN, txn=txn)] * 3])
 
 
-def follow(site: Site) -> tuple[OriginalLeader, Daemon, Client]:
-    leader = OriginalLeader(site.stack)
+def follow(site: Site) -> tuple[GoRegattaLeader, Daemon, Client]:
+    leader = GoRegattaLeader(site.stack)
     leader.write(put(b"first"))
     site.start(node := site.node("region", f"--replication.leader-address={leader.address}"))
     wait_for(leader, here := site.client(node))
     return leader, node, here
 
 
-def wait_for(leader: OriginalLeader, here: Client) -> None:
+def wait_for(leader: GoRegattaLeader, here: Client) -> None:
     def is_equal() -> bool:
         storable = {key: value for key, value in leader.pairs.items() if 0 < len(key) <= 1024}
         return {pair.key: pair.value for pair in content(here, "table") or ()} == storable
@@ -163,7 +163,7 @@ def test_unreadable_log_is_reported_and_retried(site: Site) -> None:
 
 @pytest.mark.long
 def test_never_written_table_is_replicated(site: Site) -> None:
-    leader = OriginalLeader(site.stack)
+    leader = GoRegattaLeader(site.stack)
     site.start(node := site.node("region", f"--replication.leader-address={leader.address}"))
     here = site.client(node)
     wait_until(lambda: content(here, "table") == [], "the empty table")

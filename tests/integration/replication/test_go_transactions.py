@@ -94,7 +94,7 @@ def test_skipped_keys_are_known_only_from_full_copy_to_last_converted_entry() ->
 def test_every_range_is_uncertain_after_too_many_skipped_keys() -> None:
     skipped, compare = SkippedKeys(b"table"), Compare(key=b"x", range_end=b"y")
     skipped.complete_at(1)
-    for number in range(limits.original_skipped_keys_max):
+    for number in range(limits.go_regatta_skipped_keys_max):
         skipped.add(b"%d" % number + bytes(1024))
     assert not skipped.may_affect(compare, 1)
     skipped.add(b"x" * 1025)

@@ -10,7 +10,7 @@ IMAGE = {"REGATTA_DEFAULT_REST_ADDRESS": "http://:8079"}
 
 def test_variable_replaces_default_but_does_not_count_as_given():
     node, _ = gather({}, IMAGE)
-    assert (str(node.operators.address), node.operators.address_given) == (":8079", False)
+    assert (str(node.admin_port.address), node.admin_port.address_given) == (":8079", False)
     assert node.warnings == ()
 
 
@@ -19,5 +19,5 @@ def test_other_sources_take_precedence_without_warning(source, tmp_path):
     (file := tmp_path / "config.yaml").write_text("rest: {address: 'localhost:1'}\n")
     flags = {"flag": ["--rest.address=localhost:1"], "file": [f"--config={file}"]}.get(source, [])
     node, _ = gather(FLAGS.read(flags)[0], IMAGE if flags else {**IMAGE, source: "localhost:1"})
-    assert (str(node.operators.address), node.operators.address_given) == ("localhost:1", True)
+    assert (str(node.admin_port.address), node.admin_port.address_given) == ("localhost:1", True)
     assert node.warnings == ()

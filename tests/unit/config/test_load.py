@@ -302,13 +302,13 @@ def test_property_cannot_disable_kafka_tls(tmp_path: Path) -> None:
 
 def test_admin_port_records_whether_address_was_set() -> None:
     default = settings()
-    assert default.operators.address == Address("127.0.0.1", 8079)
-    assert not default.operators.address_given
+    assert default.admin_port.address == Address("127.0.0.1", 8079)
+    assert not default.admin_port.address_given
     given = settings("--rest.address=http://127.0.0.1:8079/", "--rest.read-timeout=300ms")
-    assert given.operators.address == default.operators.address
-    assert given.operators.address_given
-    assert given.operators.read_timeout_s == 0.3
-    assert settings("--rest.address=").operators.address is None
+    assert given.admin_port.address == default.admin_port.address
+    assert given.admin_port.address_given
+    assert given.admin_port.read_timeout_s == 0.3
+    assert settings("--rest.address=").admin_port.address is None
 
 
 def test_client_certificate_flags_are_validated() -> None:
@@ -323,10 +323,10 @@ def test_client_certificate_flags_are_validated() -> None:
 
 
 def test_admin_port_supports_tls() -> None:
-    operators = settings("--rest.address=https://a:1", "--rest.ca-filename=ca.crt").operators
-    assert (operators.address, operators.encrypted) == (Address("a", 1), True)
-    assert operators.ca_filename == Path("ca.crt")
-    assert not settings().operators.encrypted
+    admin_port = settings("--rest.address=https://a:1", "--rest.ca-filename=ca.crt").admin_port
+    assert (admin_port.address, admin_port.encrypted) == (Address("a", 1), True)
+    assert admin_port.ca_filename == Path("ca.crt")
+    assert not settings().admin_port.encrypted
     assert "must not be empty" in str(refusal("--rest.address=https://a:1", "--api.key-filename="))
 
 
@@ -443,7 +443,7 @@ def test_leader_command_listens_on_all_interfaces_by_default() -> None:
 
 
 def test_admin_address_needs_no_scheme() -> None:
-    assert settings("--rest.address=0.0.0.0:8079").operators.address == Address("0.0.0.0", 8079)
+    assert settings("--rest.address=0.0.0.0:8079").admin_port.address == Address("0.0.0.0", 8079)
 
 
 def test_table_cannot_be_both_created_and_deleted() -> None:

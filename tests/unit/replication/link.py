@@ -55,7 +55,7 @@ class Link:
             options=Mock(copies_max=1, copy_bytes_per_s=0),
             connected=AsyncMock(),
             tables={TABLE: FollowedTable(self.follower, TABLE, lambda: None)},
-            follows_original=False,
+            follows_go_regatta=False,
             link=Mock(copy=self.chunks, locate=AsyncMock(return_value=TablePosition())),
             path=[self._cluster],
             delay_of=lambda _: delay_s,

@@ -8,7 +8,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.base.errors import FailedPrecondition
-from regatta.cli.backup_files.go_format import records, rewrite_for_original
+from regatta.cli.backup_files.go_format import records, rewrite_for_go_regatta
 from regatta.pb.maintenance_pb2 import BackupRequest, RestoreInfo
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.pb.replication_pb2 import SnapshotChunk
@@ -129,7 +129,7 @@ def test_backup_for_go_regatta_drops_expiry_times(
             await write_at_random(engine, random, 50)
             chunks, expected = await backup_while_writing(engine, random)
             path.write_bytes(b"".join(chunk.data for chunk in chunks))
-            rewrite_for_original(path)
+            rewrite_for_go_regatta(path)
             found = {}
             for _, command in records(path):
                 assert command.type == Command.PUT
