@@ -40,14 +40,14 @@ cdef struct Spec:
 
 cdef inline object spec_list_values(Spec *spec, tuple values):
     """Give a family listed values, if there are any. Returns an object that must outlive *spec*."""
-    cdef bytearray room = bytearray(len(values) * sizeof(Slice))
-    cdef Slice *slices = <Slice *><char *>room
+    cdef bytearray scratch = bytearray(len(values) * sizeof(Slice))
+    cdef Slice *slices = <Slice *><char *>scratch
     cdef Py_ssize_t i
     for i in range(len(values)):
         slices[i] = Slice(<const uint8_t *><char *>values[i], len(values[i]))
     if values:
         spec.values, spec.value_count, spec.value_size = slices, len(values), max(map(len, values))
-    return room, values
+    return scratch, values
 
 
 cdef inline size_t value_size_of(const Spec *spec, uint64_t number) noexcept nogil:

@@ -67,21 +67,21 @@ def look_up_pairs(BatchReader view not None, uint64_t table, list keys not None)
 def encode_records(bytes key not None, bytes value not None, uint64_t count):
     """Encode *count* records with the same key and value but different revisions."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
-    cdef uint8_t[RECORD_BYTES_MAX] room_bytes
-    cdef MDB_val stored, room
+    cdef uint8_t[RECORD_BYTES_MAX] spare_bytes
+    cdef MDB_val stored, slot
     cdef Record record = new_record(count, count, slice_of(value))
     cdef uint32_t digest = 0
     cdef uint64_t revision
     if len(key) > STORED_KEY_MAX - 8 or record_size(&record) > RECORD_BYTES_MAX:
         raise ValueError("too large")
     stored_key(key_bytes, 1, slice_of(key), &stored)
-    room.mv_data = room_bytes
+    slot.mv_data = spare_bytes
     with nogil:
         for revision in range(1, count + 1):
             record.create_revision = record.mod_revision = revision
-            room.mv_size = record_size(&record)
-            record_write(&stored, &room, &record)
-            digest = digest_of(digest, room_bytes, room.mv_size)
+            slot.mv_size = record_size(&record)
+            record_write(&stored, &slot, &record)
+            digest = digest_of(digest, spare_bytes, slot.mv_size)
     return digest
 
 

@@ -264,7 +264,7 @@ checkpoint_costly_s = 0.01
 checkpoint_lazy_intervals = 4
 # Space reserved after the end of each data.mdb, or a 32nd of a small disk, so that the journal can
 # be copied to LMDB even after other programs have filled the disk.
-file_room_bytes = 8 * MIB
+file_reserve_ahead_bytes = 8 * MIB
 # Compression. A table gets a dictionary if that leaves at most this share of its size.
 compressed_table_bytes_min = 16 * MIB
 compressed_value_bytes_min = 128

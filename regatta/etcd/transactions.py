@@ -173,20 +173,20 @@ class Transactions:
             return changed, read.result()
 
     async def _write(self, plan: Plan, caller: Caller, size_max: int) -> tuple[int, bytes]:
-        room_bytes = limits.value_bytes_max
+        spare_bytes = limits.value_bytes_max
         if plan.kept_values:
-            room_bytes += self._space.request_limits.write_bytes - plan.request.ByteSize()
+            spare_bytes += self._space.request_limits.write_bytes - plan.request.ByteSize()
         while True:
             command = Command(type=Command.ETCD_TXN, answer_bytes_max=size_max)
             command.pairs_max = limits.delete_step_pairs_max if plan.has_ranges else 0
-            command.batch.extend(await self._supply_values(plan.kept_values, room_bytes, caller))
+            command.batch.extend(await self._supply_values(plan.kept_values, spare_bytes, caller))
             command.etcd_txn = plan.request.SerializeToString()
             with suppress(Aborted):  # a kept value has changed
                 result = await self._space.propose(command, caller, adds_data=plan.adds_data)
                 return result.number, result.etcd_response
 
     async def _supply_values(
-        self, puts: Sequence[PutRequest], room_bytes: int, caller: Caller
+        self, puts: Sequence[PutRequest], spare_bytes: int, caller: Caller
     ) -> list[KeyValue]:
         """Give puts the current values of their keys; return the revisions that must still hold."""
         guards, size = [], 0
@@ -194,7 +194,7 @@ class Transactions:
             found = (await self._ranges.whole(RangeRequest(key=put.key), caller)).kvs
             put.ignore_value, put.value = not found, found[0].value if found else b""
             guards.append(KeyValue(key=put.key, mod_revision=found[0].mod_revision if found else 0))
-            if (size := size + len(put.value)) > room_bytes:
+            if (size := size + len(put.value)) > spare_bytes:
                 raise InvalidArgument(errors.REQUEST_TOO_LARGE)
             await asyncio.sleep(0)
         return guards

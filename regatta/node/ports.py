@@ -145,13 +145,13 @@ def connection_bounds(api: ApiSettings, descriptors: int) -> Bounds:
 
     Raises StartError if there are too few file descriptors for the configured connections.
     """
-    room = max(descriptors - limits.descriptors_reserved, limits.connections_min)
+    capacity = max(descriptors - limits.descriptors_reserved, limits.connections_min)
     connections = api.max_concurrent_connections or min(
         int(memory_bytes() * limits.connections_memory_share) // limits.connection_bytes,
         limits.connections_max,
-        room,
+        capacity,
     )
-    if connections > room:
+    if connections > capacity:
         needed = connections + limits.descriptors_reserved
         raise StartError(
             f"--api.max-concurrent-connections={connections} needs {needed} open files, but this "

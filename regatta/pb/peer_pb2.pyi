@@ -196,7 +196,7 @@ class ChunkResponse(_message.Message):
     def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., chunk: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., node_state: _Optional[_Union[NodeState, _Mapping]] = ...) -> None: ...
 
 class NodeState(_message.Message):
-    __slots__ = ("heard_revisions", "topic_tables", "room_bytes")
+    __slots__ = ("heard_revisions", "topic_tables", "spare_bytes")
     class HeardRevisionsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -206,8 +206,8 @@ class NodeState(_message.Message):
         def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
     HEARD_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     TOPIC_TABLES_FIELD_NUMBER: _ClassVar[int]
-    ROOM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SPARE_BYTES_FIELD_NUMBER: _ClassVar[int]
     heard_revisions: _containers.ScalarMap[int, int]
     topic_tables: _containers.RepeatedScalarFieldContainer[bytes]
-    room_bytes: int
-    def __init__(self, heard_revisions: _Optional[_Mapping[int, int]] = ..., topic_tables: _Optional[_Iterable[bytes]] = ..., room_bytes: _Optional[int] = ...) -> None: ...
+    spare_bytes: int
+    def __init__(self, heard_revisions: _Optional[_Mapping[int, int]] = ..., topic_tables: _Optional[_Iterable[bytes]] = ..., spare_bytes: _Optional[int] = ...) -> None: ...

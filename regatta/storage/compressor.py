@@ -172,7 +172,7 @@ class Compressor:
         """Return why a step must not run now, or an empty string."""
         self._space.measure(0)
         growth_bytes = 0 if state.is_on else 2 * (state.byte_count - state.stored_bytes)
-        if self._space.room_bytes <= min(max(growth_bytes, 0), plenty_bytes):
+        if self._space.spare_bytes <= min(max(growth_bytes, 0), plenty_bytes):
             return "the disk is nearly full"
         if self._kept_bytes() > limits.conversion_kept_bytes_max:
             return "a long read holds the pages that it has freed"

@@ -32,9 +32,9 @@ class FreeSpace:
         "free_bytes",
         "is_tight",
         "lent_bytes",
-        "room_bytes",
         "set_aside_bytes",
         "short",
+        "spare_bytes",
     )
 
     def __init__(self, environment: Environment, lent_share: float) -> None:
@@ -42,7 +42,7 @@ class FreeSpace:
         self._lent_share = lent_share
         self.set_aside_bytes = 0  # for copies of tables; neither free nor available
         self.free_bytes = 0  # free on the file system
-        self.room_bytes = 0  # available above the reserve
+        self.spare_bytes = 0  # available above the reserve
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
         self.is_tight = False  # so little space is left that free pages are counted
         self.short = False  # this environment caused the last rejection
@@ -59,21 +59,21 @@ class FreeSpace:
             limits.disk_reserve_bytes_max, int(disk_bytes * limits.disk_reserve_share)
         )
         self.free_bytes = disk_free_bytes - promised_bytes - self.set_aside_bytes
-        self.room_bytes = self.free_bytes - reserve_bytes
+        self.spare_bytes = self.free_bytes - reserve_bytes
         self.lent_bytes = int(reserve_bytes * self._lent_share)
-        self.is_tight = self.room_bytes < plenty_bytes
+        self.is_tight = self.spare_bytes < plenty_bytes
         if self.is_tight:
-            self.room_bytes += self._environment.free_page_count() * page_bytes
+            self.spare_bytes += self._environment.free_page_count() * page_bytes
 
-    def has_room(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
+    def has_space(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         """Return whether there is space for *cost_bytes* more."""
-        room_bytes = self.room_bytes if adds_data else self.room_bytes + self.lent_bytes
-        return room_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not is_indivisible)
+        spare_bytes = self.spare_bytes if adds_data else self.spare_bytes + self.lent_bytes
+        return spare_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not is_indivisible)
 
     def take(self, cost_bytes: int) -> None:
         """Subtract *cost_bytes*, which a proposal takes."""
         self.free_bytes -= cost_bytes
-        self.room_bytes -= cost_bytes
+        self.spare_bytes -= cost_bytes
 
     @contextmanager
     def setting_aside(self, byte_count: int) -> Iterator[None]:
@@ -130,7 +130,7 @@ class DiskReserve:
     def would_fit(self, command_bytes: int) -> bool:
         """Return whether there is space for a large proposal that adds data, without taking it."""
         cost_bytes, spaces = cost_of(command_bytes), (self.log, self.data)
-        return all(one.has_room(cost_bytes, is_indivisible=True, adds_data=True) for one in spaces)
+        return all(one.has_space(cost_bytes, is_indivisible=True, adds_data=True) for one in spaces)
 
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.
@@ -149,7 +149,7 @@ class DiskReserve:
 
     def _fits(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         for space in (self.log, self.data):
-            space.short = not space.has_room(
+            space.short = not space.has_space(
                 cost_bytes, is_indivisible=is_indivisible, adds_data=adds_data
             )
         return not (self.log.short or self.data.short)

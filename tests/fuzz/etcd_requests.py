@@ -155,7 +155,7 @@ class Server:
 
     def __init__(self, table: Table) -> None:
         self.table, self.log, leaders, backlog = table, Log(), Leaders(), Backlog()
-        backlog.is_open, backlog.reserve_room = True, lambda *_: True
+        backlog.is_open, backlog.reserve_space = True, lambda *_: True
         leaders.set(self.log.id, TERM, NODE)
         reader = BatchReader(table.applier.environment)
         parts: Any = reader, leaders, backlog, ClusterClock(), lambda _: None, None

@@ -48,7 +48,7 @@ class Writes:
     def __init__(self, leaders: Leaders, table: bytes = messages.TABLE) -> None:
         self.log = Log()
         self.queue = Backlog()
-        self.queue.is_open, self.queue.reserve_room = True, self.reserve_room
+        self.queue.is_open, self.queue.reserve_space = True, self.reserve_space
         groups: Any = {table: self.log}
         self.clock = ClusterClock()  # writes with a TTL are declined until it is open
         self.handler = WriteHandler(
@@ -57,7 +57,7 @@ class Writes:
             knows_added_ttls=lambda: True,
         )
 
-    def reserve_room(self, size: int, count: int, _adds_data: object) -> bool:
+    def reserve_space(self, size: int, count: int, _adds_data: object) -> bool:
         """Report that the disk has space for *count* commands."""
         return size > 0 and count > 0
 

@@ -26,7 +26,7 @@ class AsyncGrpcStream:
         """*start* returns the call, and *explain* converts a gRPC error."""
         self._call, self._connection, self._explain = start(), connection, explain
         self._received: asyncio.Queue[bytes | BaseException] = asyncio.Queue()
-        self._room = asyncio.Semaphore(read_ahead)
+        self._free_slots = asyncio.Semaphore(read_ahead)
         self._task = asyncio.create_task(self._receive())
         self._task.add_done_callback(self._finish)
 
@@ -44,7 +44,7 @@ class AsyncGrpcStream:
             found = self._received.get_nowait()
         if isinstance(found, BaseException):
             raise self._explain(found)
-        self._room.release()
+        self._free_slots.release()
         return found
 
     def close(self, *, is_lost: bool = False) -> None:
@@ -60,7 +60,7 @@ class AsyncGrpcStream:
     async def _receive(self) -> None:
         async for message in self._call:
             self._received.put_nowait(message)
-            await self._room.acquire()
+            await self._free_slots.acquire()
 
     def _finish(self, task: asyncio.Task[None]) -> None:
         self._call.cancel()

@@ -80,7 +80,7 @@ class GrpcStream:
         # No queue.Queue: gevent replaces it by one that works within one system thread only.
         self._received: deque[bytes | Exception] = deque()
         self._ready = GreenWakeup() if uses_gevent() else Wakeup()
-        self._room = GreenWakeup() if grpc_yields() else Wakeup()
+        self._has_space = GreenWakeup() if grpc_yields() else Wakeup()
         self._is_closed = self._is_stopped = self._has_reader = False
         self._reading = system_lock()  # after Ctrl-C, a second reader may be started
         self._in_library = SystemMutex()  # held by the reader, which may also call close()
@@ -99,7 +99,7 @@ class GrpcStream:
                 if self._call is None or not hasattr(found, "details"):  # not from gRPC
                     raise found
             raise self._explain(found)
-        self._room.send()
+        self._has_space.send()
         take_first(self._received)  # last, so that a signal handler cannot lose the message
         return found
 
@@ -110,7 +110,7 @@ class GrpcStream:
         """
         self._connection.is_lost |= is_lost
         self._is_closed = True
-        self._room.send()
+        self._has_space.send()
         if uses_gevent():  # the garbage collector may be calling, so do not switch greenlets
             self._cancel()
         elif not self._is_stopped and not sys.is_finalizing():
@@ -152,7 +152,7 @@ class GrpcStream:
                 self._received.append(message)
                 self._ready.send()
                 while len(self._received) >= read_ahead and not self._is_closed:
-                    self._room.wait()
+                    self._has_space.wait()
             self._received.append(
                 Unavailable("the node closed the stream", reason=Reason.CONNECTION_LOST)
             )

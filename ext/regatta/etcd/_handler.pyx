@@ -318,9 +318,10 @@ cdef class EtcdHandler(NativeHandler):
                 and table[0].id == self.group and table[0].key_space.changed != 0)
 
     cdef int append_header(self, Buffer *out, uint64_t revision) noexcept nogil:
-        cdef uint8_t[HEADER_SIZE_MAX] room
+        cdef uint8_t[HEADER_SIZE_MAX] scratch
         cdef uint64_t term = self.leaders.find(self.group).term
-        return buffer_append(out, room, header_write(room, self.cluster_id, self.node, revision, term) - room)
+        return buffer_append(out, scratch, header_write(scratch, self.cluster_id, self.node,
+                                                        revision, term) - scratch)
 
     cdef PendingCall defer(self, NativeCalls calls, Reply *reply):
         """Take over the call. Nothing may fail afterwards."""

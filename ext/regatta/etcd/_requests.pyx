@@ -29,7 +29,7 @@ cdef struct Written:            # the keys that the branches of a transaction wr
 
 
 cdef bint identify(Access access, const Reply *reply, Permit *permit) noexcept nogil:
-    cdef uint8_t[SCHEME_SIZE + TOKEN_SIZE_MAX] room
+    cdef uint8_t[SCHEME_SIZE + TOKEN_SIZE_MAX] scratch
     cdef Reply bearer
     cdef Span header
     cdef Slice token
@@ -44,9 +44,9 @@ cdef bint identify(Access access, const Reply *reply, Permit *permit) noexcept n
     if token.size > TOKEN_SIZE_MAX:
         return False
     if token.size:
-        memcpy(room, b"Bearer ", SCHEME_SIZE)
-        memcpy(room + SCHEME_SIZE, token.data, token.size)
-        bearer.authorization, bearer.authorization_size = room, SCHEME_SIZE + token.size
+        memcpy(scratch, b"Bearer ", SCHEME_SIZE)
+        memcpy(scratch + SCHEME_SIZE, token.data, token.size)
+        bearer.authorization, bearer.authorization_size = scratch, SCHEME_SIZE + token.size
     permit.permissions = access.permissions_of(&bearer)
     return permit.permissions != NULL
 

@@ -231,8 +231,9 @@ cdef class EtcdWatchers:
         buffer_free(&self.event)
 
     def send(self, uint64_t cluster, uint64_t member, uint64_t term, size_t count_max):
-        cdef uint8_t[HEADER_SIZE_MAX] room
-        cdef Slice encoded = Slice(&room[0], header_write(room, cluster, member, self.changed, term) - room)
+        cdef uint8_t[HEADER_SIZE_MAX] scratch
+        cdef Slice encoded = Slice(&scratch[0], header_write(scratch, cluster, member, self.changed,
+                                                             term) - scratch)
         cdef Header header = Header(encoded, cluster, member, term)
         cdef size_t sent_count = 0
         cdef EtcdWatcher watcher
@@ -348,7 +349,7 @@ cdef size_t fragment_size(Slice events) noexcept:
 
 cdef int send_events(EtcdWatcher watcher, const Header *header, Slice events, uint64_t before) except -1:
     """Send a watcher those of the *events* that it lacks; all of them are later than *before*."""
-    cdef uint8_t[HEADER_SIZE_MAX] room
+    cdef uint8_t[HEADER_SIZE_MAX] scratch
     cdef uint64_t last = 0
     cdef size_t size
     cdef Slice encoded
@@ -357,7 +358,8 @@ cdef int send_events(EtcdWatcher watcher, const Header *header, Slice events, ui
     while events.size:
         size, encoded = response_size(events, &last), header.encoded
         if size < events.size:      # some clients resume after the header's revision
-            encoded = Slice(&room[0], header_write(room, header.cluster, header.member, last, header.term) - room)
+            encoded = Slice(&scratch[0], header_write(scratch, header.cluster, header.member, last,
+                                                      header.term) - scratch)
         send_response(watcher, encoded, Slice(events.data, size))
         events = Slice(events.data + size, events.size - size)
     return 0

@@ -106,7 +106,7 @@ cdef class Lane:
     cdef int append(self, message, int64_t time_ms, Py_ssize_t size) except -1:
         cdef Queued *queued
         if self.first + self.count == self.capacity:
-            self.make_room()
+            self.make_space()
         if PyObject_IS_GC(message):
             # Records form no cycles; untracking stops the GC from rescanning the whole queue.
             PyObject_GC_UnTrack(<void *>message)
@@ -118,7 +118,7 @@ cdef class Lane:
         self.size += size
         return 0
 
-    cdef int make_room(self) except -1:
+    cdef int make_space(self) except -1:
         cdef Py_ssize_t capacity = 2 * self.count + 16
         cdef Queued *queue
         if self.count:
@@ -343,7 +343,7 @@ cdef class RecentKeys:
         cdef set found = set()
         cdef bint has_moved = False     # whether any key moved to another partition
         cdef Version first, own, best
-        cdef Py_ssize_t i, room = RESTORED_BYTES_MAX
+        cdef Py_ssize_t i, free_bytes = RESTORED_BYTES_MAX
         cdef int64_t time_ms
         cdef bint has_timestamp
         cdef list accepted = []
@@ -365,13 +365,13 @@ cdef class RecentKeys:
             own = self.version_in(first, partition)
             own.time_ms, own.has_timestamp = time_ms, has_timestamp
             self.hold(own, value)
-            best = best_of(first, own, room)
+            best = best_of(first, own, free_bytes)
             if best is not own:
                 if best.partition == first.winner:
                     found.add((partition, offset_of(message)))
                     continue
                 messages[i] = best.in_place_of(message)
-                room -= length_of(best.value)
+                free_bytes -= length_of(best.value)
             has_moved |= first.writer != own.partition
             first.winner, first.writer = best.partition, own.partition
             accepted.append(message)
@@ -454,12 +454,12 @@ cdef inline dict shard_of(list shards, key):
     return <dict>shards[(hash(key) >> 24) & (SHARDS - 1)]
 
 
-cdef Version best_of(Version first, Version own, Py_ssize_t room):
-    """Return the latest version that is in the table, or has a cached value of <= *room* bytes."""
+cdef Version best_of(Version first, Version own, Py_ssize_t free_bytes):
+    """Return the latest version that is in the table, or has a cached value of <= *free_bytes* bytes."""
     cdef Version best = own, version = first
     while version is not None:
         if version.beats(best) and (version.partition == first.winner or (
-                not version.is_forgotten and length_of(version.value) <= room)):
+                not version.is_forgotten and length_of(version.value) <= free_bytes)):
             best = version
         version = version.following
     return best

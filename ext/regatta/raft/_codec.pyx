@@ -281,7 +281,7 @@ cdef Message message_decode_at(Slice encoded, bint nested):
         elif field.kind != KIND_BYTES:
             pass
         elif field.number == MESSAGE_ENTRIES:
-            check_room(len(message.entries), ENTRIES_MAX, "entries")
+            check_capacity(len(message.entries), ENTRIES_MAX, "entries")
             message.entries.append(entry_decode(field.bytes))
         elif field.number == MESSAGE_SNAPSHOT:
             if snapshot is None:
@@ -290,7 +290,7 @@ cdef Message message_decode_at(Slice encoded, bint nested):
         elif field.number == 13:
             message.context = bytes_of(field.bytes)
         elif field.number == MESSAGE_RESPONSES:
-            check_room(len(message.responses), 0 if nested else RESPONSES_MAX, "responses")
+            check_capacity(len(message.responses), 0 if nested else RESPONSES_MAX, "responses")
             message.responses.append(message_decode_at(field.bytes, nested=True))
     check_choice(message.type, MSG_FORGET_LEADER, "message type")
     if snapshot is not None:
@@ -418,7 +418,7 @@ cdef int members_add(list members, const Field *field) except -1:
 
 
 cdef int member_add(list members, uint64_t node) except -1:
-    check_room(len(members), MEMBERS_MAX, "members")
+    check_capacity(len(members), MEMBERS_MAX, "members")
     members.append(node)
     return 0
 
@@ -455,7 +455,7 @@ cdef ConfChange changes_decode(Slice encoded):
         elif field.kind != KIND_BYTES:
             pass
         elif field.number == CHANGE_CHANGES:
-            check_room(len(changes), CHANGES_MAX, "changes")
+            check_capacity(len(changes), CHANGES_MAX, "changes")
             changes.append(operation_decode(field.bytes))
         elif field.number == 3:
             context = bytes_of(field.bytes)
@@ -497,7 +497,7 @@ cdef inline int check_choice(int value, int value_max, str what) except -1:
     return 0
 
 
-cdef inline int check_room(Py_ssize_t count, Py_ssize_t count_max, str what) except -1:
+cdef inline int check_capacity(Py_ssize_t count, Py_ssize_t count_max, str what) except -1:
     if count >= count_max:
         raise MalformedMessage(f"more than {count_max} {what}")
     return 0

@@ -13,12 +13,12 @@ cdef class Window:
     """The append messages that a peer has not acknowledged yet, oldest first."""
     cdef readonly uint64_t count_max
     cdef readonly uint64_t bytes_max    # 0 means no limit
-    # Invariant: count <= count_max and count <= room.
+    # Invariant: count <= count_max and count <= capacity.
     cdef readonly uint64_t count
     cdef readonly uint64_t size_bytes   # total of all messages in flight
     # A ring buffer that grows on demand, since usually few messages are in flight.
     cdef Flight *ring
-    cdef uint64_t room
+    cdef uint64_t capacity
     cdef uint64_t oldest                # position of the oldest message in the ring
 
     # Whether the next message has to wait. One message may exceed the byte limit, so that a message

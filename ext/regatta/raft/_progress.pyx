@@ -8,7 +8,7 @@ from regatta.raft._message cimport PROGRESS_PROBE, PROGRESS_REPLICATE, PROGRESS_
 from regatta.raft._message import ProgressState
 
 cdef enum:
-    ROOM_MIN = 8
+    CAPACITY_MIN = 8
 
 cdef tuple STATE_NAMES = ("StateProbe", "StateReplicate", "StateSnapshot")
 
@@ -31,9 +31,9 @@ cdef class Window:
         cdef Flight *newest
         if self.is_full():
             raise AssertionError(f"the window is full with {self.count} messages")
-        if self.count == self.room:
+        if self.count == self.capacity:
             window_grow(self)
-        newest = &self.ring[(self.oldest + self.count) % self.room]
+        newest = &self.ring[(self.oldest + self.count) % self.capacity]
         newest.index = index
         newest.size_bytes = size_bytes
         self.count += 1
@@ -43,7 +43,7 @@ cdef class Window:
     cdef void release(self, uint64_t index) noexcept:
         while self.count and self.ring[self.oldest].index <= index:
             self.size_bytes -= self.ring[self.oldest].size_bytes
-            self.oldest = (self.oldest + 1) % self.room
+            self.oldest = (self.oldest + 1) % self.capacity
             self.count -= 1
 
     cdef void clear(self) noexcept:
@@ -51,18 +51,18 @@ cdef class Window:
 
 
 cdef int window_grow(Window window) except -1:
-    cdef uint64_t room = max(<uint64_t>ROOM_MIN, 2 * window.room), before_end
-    cdef Flight *ring = <Flight *>malloc(room * sizeof(Flight))
+    cdef uint64_t capacity = max(<uint64_t>CAPACITY_MIN, 2 * window.capacity), before_end
+    cdef Flight *ring = <Flight *>malloc(capacity * sizeof(Flight))
     if ring == NULL:
         raise MemoryError
-    if window.room:
+    if window.capacity:
         # The ring is full, so the slots from *oldest* to the end precede those at the start.
-        before_end = window.room - window.oldest
+        before_end = window.capacity - window.oldest
         memcpy(ring, window.ring + window.oldest, before_end * sizeof(Flight))
         memcpy(ring + before_end, window.ring, window.oldest * sizeof(Flight))
     free(window.ring)
     window.ring = ring
-    window.room = room
+    window.capacity = capacity
     window.oldest = 0
     return 0
 
@@ -98,7 +98,7 @@ cdef class Progress:
         cdef uint64_t i
         cdef Flight flight
         for i in range(self.window.count):
-            flight = self.window.ring[(self.window.oldest + i) % self.window.room]
+            flight = self.window.ring[(self.window.oldest + i) % self.window.capacity]
             other.window.add(flight.index, flight.size_bytes)
         return other
 

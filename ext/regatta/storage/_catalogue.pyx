@@ -50,23 +50,23 @@ cdef size_t group_record_min = sizeof(GroupRecord) - 16 - INCARNATION_SIZE
 cdef size_t counters_record_min = sizeof(CountersRecord) - 8
 
 
-cdef inline void id_key(uint8_t *room, uint8_t letter, uint64_t id, MDB_val *key) noexcept nogil:
-    room[0] = letter
-    number_write(room + 1, id)
-    key.mv_data, key.mv_size = room, ID_KEY_SIZE
+cdef inline void id_key(uint8_t *scratch, uint8_t letter, uint64_t id, MDB_val *key) noexcept nogil:
+    scratch[0] = letter
+    number_write(scratch + 1, id)
+    key.mv_data, key.mv_size = scratch, ID_KEY_SIZE
 
 
 cdef inline int id_remove(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t id) noexcept nogil:
-    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[ID_KEY_SIZE] scratch
     cdef MDB_val key
-    id_key(room, letter, id, &key)
+    id_key(scratch, letter, id, &key)
     return delete(txn, meta, &key)
 
 
 cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexcept nogil:
-    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[ID_KEY_SIZE] scratch
     cdef MDB_val key, value
-    id_key(room, c'g', id, &key)
+    id_key(scratch, c'g', id, &key)
     cdef int code = get(txn, meta, &key, &value)
     if code != 0:
         return code
@@ -123,7 +123,7 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
 
 
 cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept nogil:
-    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[ID_KEY_SIZE] scratch
     cdef uint8_t[GROUP_RECORD_MAX] content
     cdef GroupRecord record
     cdef MDB_val key, value
@@ -132,7 +132,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     cdef bint has_last_write = has_inherited_write or group.last_write.written_ms != 0
     cdef bint has_key_space = has_last_write or group.meta.key_space.changed != 0
     cdef bint has_local = has_key_space or memcmp(&group.local, &default_local, sizeof(LocalState)) != 0
-    id_key(room, c'g', group.id, &key)
+    id_key(scratch, c'g', group.id, &key)
     record.checksum, record.name_size = 0, <uint16_t>group.name_size
     record.membership_size = <uint16_t>group.membership_size
     record.applied_index, record.applied_term = group.applied_index, group.applied_term
@@ -217,16 +217,16 @@ cdef int counters_store(MDB_txn *txn, MDB_dbi meta, const Counters *counters) no
     return put(txn, meta, &key, &value, 0)
 
 
-cdef inline void name_key(uint8_t *room, Slice name, MDB_val *key) noexcept nogil:
-    room[0] = c't'
-    memcpy(room + 1, name.data, name.size)
-    key.mv_data, key.mv_size = room, 1 + name.size
+cdef inline void name_key(uint8_t *scratch, Slice name, MDB_val *key) noexcept nogil:
+    scratch[0] = c't'
+    memcpy(scratch + 1, name.data, name.size)
+    key.mv_data, key.mv_size = scratch, 1 + name.size
 
 
 cdef int name_lookup(MDB_txn *txn, MDB_dbi meta, Slice name, uint64_t *group) noexcept nogil:
-    cdef uint8_t[1 + NAME_SIZE_MAX] room
+    cdef uint8_t[1 + NAME_SIZE_MAX] scratch
     cdef MDB_val key, value
-    name_key(room, name, &key)
+    name_key(scratch, name, &key)
     cdef int code = get(txn, meta, &key, &value)
     if code != 0:
         return code
@@ -250,19 +250,19 @@ cdef int table_load(MDB_txn *txn, MDB_dbi meta, Slice name, Group *group) noexce
 
 
 cdef int name_store(MDB_txn *txn, MDB_dbi meta, Slice name, uint64_t group) noexcept nogil:
-    cdef uint8_t[1 + NAME_SIZE_MAX] room
+    cdef uint8_t[1 + NAME_SIZE_MAX] scratch
     cdef uint8_t[8] number
     cdef MDB_val key, value
-    name_key(room, name, &key)
+    name_key(scratch, name, &key)
     number_write(number, group)
     value.mv_data, value.mv_size = number, 8
     return put(txn, meta, &key, &value, 0)
 
 
 cdef int name_remove(MDB_txn *txn, MDB_dbi meta, Slice name) noexcept nogil:
-    cdef uint8_t[1 + NAME_SIZE_MAX] room
+    cdef uint8_t[1 + NAME_SIZE_MAX] scratch
     cdef MDB_val key
-    name_key(room, name, &key)
+    name_key(scratch, name, &key)
     return delete(txn, meta, &key)
 
 
@@ -292,10 +292,10 @@ cdef int name_next(MDB_cursor *cursor, Slice *name, uint64_t *group) noexcept no
 
 
 cdef int table_add(MDB_txn *txn, MDB_dbi meta, uint64_t table, uint64_t group) noexcept nogil:
-    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[ID_KEY_SIZE] scratch
     cdef uint8_t[8] number
     cdef MDB_val key, value
-    id_key(room, c'v', table, &key)
+    id_key(scratch, c'v', table, &key)
     number_write(number, group)
     value.mv_data, value.mv_size = number, 8
     return put(txn, meta, &key, &value, 0)
@@ -319,9 +319,9 @@ cdef inline int table_parse(const MDB_val *key, const MDB_val *value, uint64_t *
 
 
 cdef int table_seek(MDB_cursor *cursor, uint64_t least, uint64_t *table, uint64_t *group) noexcept nogil:
-    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[ID_KEY_SIZE] scratch
     cdef MDB_val key, value
-    id_key(room, c'v', least, &key)
+    id_key(scratch, c'v', least, &key)
     cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     return table_parse(&key, &value, table, group) if code == 0 else code
 
@@ -384,10 +384,10 @@ cdef int _replace_members(MDB_txn *txn, MDB_dbi meta, bytes membership, bytes sa
 
 
 cdef int garbage_add(MDB_txn *txn, MDB_dbi meta, uint64_t table) noexcept nogil:
-    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[ID_KEY_SIZE] scratch
     cdef MDB_val key, value
-    id_key(room, c'x', table, &key)
-    value.mv_data, value.mv_size = room, 0    # an empty value with a non-null pointer
+    id_key(scratch, c'x', table, &key)
+    value.mv_data, value.mv_size = scratch, 0  # an empty value with a non-null pointer
     return put(txn, meta, &key, &value, 0)
 
 

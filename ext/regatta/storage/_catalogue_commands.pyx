@@ -436,8 +436,8 @@ cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t siz
 
 cdef int drop_deleted(Tables *tables, MDB_txn *txn) noexcept nogil:
     """Drop the history of deleted tables, since this node may have missed their compaction."""
-    cdef uint8_t[NAME_SIZE_MAX] room
-    cdef Slice name = Slice(&room[0], 0)
+    cdef uint8_t[NAME_SIZE_MAX] scratch
+    cdef Slice name = Slice(&scratch[0], 0)
     cdef MDB_cursor *cursor = NULL
     cdef uint64_t group
     cdef int code = cursor_open(txn, tables.meta, &cursor)
@@ -445,7 +445,7 @@ cdef int drop_deleted(Tables *tables, MDB_txn *txn) noexcept nogil:
         return code
     code = ended_next_name(cursor, &name)
     while code == 0:
-        name.data = <uint8_t *>memcpy(room, name.data, name.size)
+        name.data = <uint8_t *>memcpy(scratch, name.data, name.size)
         code = name_lookup(txn, tables.meta, name, &group)
         if code == MDB_NOTFOUND:
             code = history_compact(tables, txn, name, NULL, <uint64_t>-1)

@@ -71,12 +71,12 @@ cdef class ClientWrites:
     cdef int _find(self, Slice low, Slice high, uint64_t after, uint64_t *up_to, uint64_t change_id,
                    size_t visits) noexcept nogil:
         """Lower *up_to* to the next write. MDB_NOTFOUND at *after*, or between revisions after *visits*."""
-        cdef uint8_t[UNDO_KEY_MAX] room
+        cdef uint8_t[UNDO_KEY_MAX] scratch
         cdef uint64_t revision, skipped = 0
         cdef size_t count = 0
         cdef Slice key
         cdef Undo undo
-        undo_key(room, self.table, up_to[0] + 1, Slice(NULL, 0), &self.stored)
+        undo_key(scratch, self.table, up_to[0] + 1, Slice(NULL, 0), &self.stored)
         cdef int code = self._seek_before()
         while code == 0 and undo_key_parse(&self.stored, self.table, &revision, &key) and revision > after:
             if revision < up_to[0]:
@@ -99,13 +99,13 @@ cdef class ClientWrites:
     cdef bint _is_ignored(self, uint64_t revision, Slice key, const Undo *undo, size_t *count) noexcept nogil:
         """Return whether a key is known to be missing or that of a lock, before and after a revision."""
         cdef Past past = Past(self.snapshot.txn, self.snapshot.environment.history, self.table, revision, 0)
-        cdef uint8_t[STORED_KEY_MAX] room
+        cdef uint8_t[STORED_KEY_MAX] scratch
         cdef uint64_t steps = VERSIONS_MAX
         cdef MDB_val stored, value
         if not (is_stored_lock(key, &undo.old) if undo.old.mv_size
                 else undo.flags & UNDO_DELETED != 0 or named_lease(key) != 0):
             return False
-        stored_key(room, self.table, key, &stored)
+        stored_key(scratch, self.table, key, &stored)
         cdef int code = get_scattered(past.txn, self.snapshot.environment.data, &stored, &value)
         if code == MDB_NOTFOUND:
             value.mv_data, code = NULL, 0
@@ -122,8 +122,8 @@ cdef class ClientWrites:
 
     cdef int _open(self, uint64_t revision, Slice *key, Undo *undo) noexcept nogil:
         """Move to the first undo record of a revision."""
-        cdef uint8_t[UNDO_KEY_MAX] room
-        undo_key(room, self.table, revision, Slice(NULL, 0), &self.stored)
+        cdef uint8_t[UNDO_KEY_MAX] scratch
+        undo_key(scratch, self.table, revision, Slice(NULL, 0), &self.stored)
         cdef int code = cursor_get(self.cursor, &self.stored, &self.value, MDB_SET_RANGE)
         if code == 0 and not self._is_in(revision, key):
             return MDB_NOTFOUND
@@ -156,10 +156,10 @@ cdef class ClientWrites:
 
     cdef int _neighbour(self, uint64_t revision, Slice key, uint64_t *previous) noexcept nogil:
         """Find the last earlier revision in the tombstones just before *key*."""
-        cdef uint8_t[STORED_KEY_MAX] room
+        cdef uint8_t[STORED_KEY_MAX] scratch
         cdef uint64_t found = 0
         cdef int left = NEIGHBOURS_MAX
-        stored_key(room, self.table, key, &self.stored)
+        stored_key(scratch, self.table, key, &self.stored)
         cdef int code = self._seek_before()
         while (code == 0 and left and self.stored.mv_size > TABLE_ID_SIZE
                and number_read(<const uint8_t *>self.stored.mv_data) == self.table):

@@ -457,7 +457,7 @@ cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *comma
 cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *command,
                    uint64_t revision, CommandStatus *status) noexcept nogil:
     """Add to the integer stored at a key. A missing key counts as 0."""
-    cdef uint8_t[DEADLINE_SIZE + NUMBER_SIZE_MAX] room
+    cdef uint8_t[DEADLINE_SIZE + NUMBER_SIZE_MAX] scratch
     cdef bint has_ttl = command.type == COMMAND_INCREMENT_WITH_TTL
     cdef int64_t number = 0
     cdef uint64_t deadline_ms = 0
@@ -477,7 +477,7 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
     if code != 0:
         return status_from_code(code, NULL, status)
     number += command.by
-    outcome = pair.value = number_format(number, room + DEADLINE_SIZE)
+    outcome = pair.value = number_format(number, scratch + DEADLINE_SIZE)
     pair.keeps_deadline = not has_ttl
     if has_ttl:
         pair.deadline_ms = deadline_ms or command.kv.deadline_ms
@@ -540,7 +540,7 @@ cdef int topics_rewind(Execution *run, MDB_txn *txn, Group *group) noexcept nogi
 
 cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *command) noexcept nogil:
     """Delete the keys that expire before the command's time, or at that time up to its key."""
-    cdef uint8_t[USER_KEY_MAX] room
+    cdef uint8_t[USER_KEY_MAX] scratch
     cdef MDB_cursor *cursor = NULL
     cdef uint64_t deadline_ms, count = 0
     cdef bint expired
@@ -553,8 +553,8 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
     code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
     while code == 0 and (deadline_ms < command.time_ms or deadline_ms == command.time_ms and (
             compare_bytes(key.data, key.size, command.kv.key.data, command.kv.key.size) <= 0)):
-        memcpy(room, key.data, key.size)
-        key.data = room
+        memcpy(scratch, key.data, key.size)
+        key.data = scratch
         code = pair_expire(cursor, &group.table, &run.tables.recorder, deadline_ms, key, &expired)
         if code == 0 and expired and lease_of(key):
             code = lease_release(cursor, &group.table, &run.tables.recorder, lease_of(key), &run.deletions, &count)

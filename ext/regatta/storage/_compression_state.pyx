@@ -46,15 +46,15 @@ cdef int compression_drop(MDB_txn *txn, uint64_t table) noexcept nogil:
     return conversion_remove(txn, table) or dictionary_remove(txn, table)
 
 
-cdef inline MDB_val _key(uint8_t *room, uint64_t table) noexcept nogil:
-    room[0] = c'y'
-    number_write(room + 1, table)
-    return MDB_val(KEY_SIZE, room)
+cdef inline MDB_val _key(uint8_t *scratch, uint64_t table) noexcept nogil:
+    scratch[0] = c'y'
+    number_write(scratch + 1, table)
+    return MDB_val(KEY_SIZE, scratch)
 
 
 cdef int conversion_load(MDB_txn *txn, uint64_t table, Slice *position) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
-    cdef MDB_val value, key = _key(room, table)
+    cdef uint8_t[KEY_SIZE] scratch
+    cdef MDB_val value, key = _key(scratch, table)
     cdef int code = get(txn, txn_context(txn).meta, &key, &value)
     position[0] = FIRST_KEY     # after damage, the conversion starts over
     if code == 0 and value.mv_size <= CHECKSUM_SIZE + USER_KEY_MAX and checksum_matches(&key, &value):
@@ -63,9 +63,10 @@ cdef int conversion_load(MDB_txn *txn, uint64_t table, Slice *position) noexcept
 
 
 cdef int conversion_store(MDB_txn *txn, uint64_t table, Slice position) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef uint8_t[CHECKSUM_SIZE + USER_KEY_MAX] content
-    cdef MDB_val key = _key(room, table), value = MDB_val(CHECKSUM_SIZE + position.size, &content[0])
+    cdef MDB_val key = _key(scratch, table), value = MDB_val(CHECKSUM_SIZE + position.size,
+                                                             &content[0])
     memcpy(&content[CHECKSUM_SIZE], position.data, position.size)
     cdef uint32_t checksum = stored_checksum(&key, &value)
     memcpy(content, &checksum, CHECKSUM_SIZE)
@@ -73,7 +74,7 @@ cdef int conversion_store(MDB_txn *txn, uint64_t table, Slice position) noexcept
 
 
 cdef int conversion_remove(MDB_txn *txn, uint64_t table) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
-    cdef MDB_val key = _key(room, table)
+    cdef uint8_t[KEY_SIZE] scratch
+    cdef MDB_val key = _key(scratch, table)
     cdef int code = delete(txn, txn_context(txn).meta, &key)
     return 0 if code == MDB_NOTFOUND else code

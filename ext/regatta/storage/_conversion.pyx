@@ -77,10 +77,10 @@ cdef int _convert(MDB_txn *txn, MDB_dbi data, Table *table) noexcept nogil:
 
 cdef int _collect(Step *step, Slice first) noexcept nogil:
     """Convert the records from *first* on into step.records, and store where the next step begins."""
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val key, value
     cdef size_t cost = 0
-    stored_key(room, step.table.id, first, &key)
+    stored_key(scratch, step.table.id, first, &key)
     cdef int code = cursor_get(step.cursor, &key, &value, MDB_SET_RANGE)
     while code == 0 and key.mv_size >= TABLE_ID_SIZE and number_read(<uint8_t *>key.mv_data) == step.table.id:
         if not TABLE_ID_SIZE < key.mv_size <= STORED_KEY_MAX:

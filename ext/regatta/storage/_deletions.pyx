@@ -26,7 +26,7 @@ cdef void deletions_free(Deletions *deletions) noexcept nogil:
 
 cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64_t table,
                         const Query *query) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key
     cdef size_t left = keys_max
@@ -38,7 +38,7 @@ cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64
     code = cursor_open(txn, data, &cursor)
     if code != 0:
         return code
-    stored_key(room, table, query.key, &key)
+    stored_key(scratch, table, query.key, &key)
     code = pass_leases(cursor, query, cursor_get(cursor, &key, NULL, MDB_SET_RANGE), &key, NULL)
     while code == 0 and key_in_range(&key, table, query):
         if left == 0 or deletions.notes.size + deletions.keys.size + key.mv_size > bytes_max:

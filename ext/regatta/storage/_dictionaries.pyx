@@ -23,10 +23,10 @@ cdef pthread_mutex_t lock       # guards these, and the users of each dictionary
 pthread_mutex_init(&lock, NULL)
 
 
-cdef inline MDB_val _key(uint8_t *room, uint64_t table) noexcept nogil:
-    room[0] = c'z'
-    number_write(room + 1, table)
-    return MDB_val(DICTIONARY_KEY_SIZE, room)
+cdef inline MDB_val _key(uint8_t *scratch, uint64_t table) noexcept nogil:
+    scratch[0] = c'z'
+    number_write(scratch + 1, table)
+    return MDB_val(DICTIONARY_KEY_SIZE, scratch)
 
 
 cdef int dictionary_hold(MDB_txn *txn, uint64_t table, SharedDictionary **held) noexcept nogil:
@@ -53,8 +53,8 @@ cdef void dictionary_release(SharedDictionary **held) noexcept nogil:
 
 
 cdef int _load(MDB_txn *txn, uint64_t table, SharedDictionary **loaded) noexcept nogil:
-    cdef uint8_t[DICTIONARY_KEY_SIZE] room
-    cdef MDB_val value, key = _key(room, table)
+    cdef uint8_t[DICTIONARY_KEY_SIZE] scratch
+    cdef MDB_val value, key = _key(scratch, table)
     cdef int code = get(txn, txn_context(txn).meta, &key, &value)
     if code == MDB_NOTFOUND or code == 0 and not checksum_matches(&key, &value):
         return DICTIONARY_DAMAGED
@@ -71,14 +71,14 @@ cdef int _load(MDB_txn *txn, uint64_t table, SharedDictionary **loaded) noexcept
 
 
 cdef int dictionary_exists(MDB_txn *txn, uint64_t table) noexcept nogil:
-    cdef uint8_t[DICTIONARY_KEY_SIZE] room
-    cdef MDB_val value, key = _key(room, table)
+    cdef uint8_t[DICTIONARY_KEY_SIZE] scratch
+    cdef MDB_val value, key = _key(scratch, table)
     return get(txn, txn_context(txn).meta, &key, &value)
 
 
 cdef int dictionary_store(MDB_txn *txn, uint64_t table, Slice content) noexcept nogil:
-    cdef uint8_t[DICTIONARY_KEY_SIZE] room
-    cdef MDB_val key = _key(room, table), value = MDB_val(CHECKSUM_SIZE + content.size, NULL)
+    cdef uint8_t[DICTIONARY_KEY_SIZE] scratch
+    cdef MDB_val key = _key(scratch, table), value = MDB_val(CHECKSUM_SIZE + content.size, NULL)
     cdef uint32_t checksum
     _evict(txn, table)          # an aborted transaction may have stored another
     cdef int code = put(txn, txn_context(txn).meta, &key, &value, MDB_RESERVE)
@@ -90,8 +90,8 @@ cdef int dictionary_store(MDB_txn *txn, uint64_t table, Slice content) noexcept 
 
 
 cdef int dictionary_remove(MDB_txn *txn, uint64_t table) noexcept nogil:
-    cdef uint8_t[DICTIONARY_KEY_SIZE] room
-    cdef MDB_val key = _key(room, table)
+    cdef uint8_t[DICTIONARY_KEY_SIZE] scratch
+    cdef MDB_val key = _key(scratch, table)
     cdef int code = delete(txn, txn_context(txn).meta, &key)
     if code == 0:
         _evict(txn, table)

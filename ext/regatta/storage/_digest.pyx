@@ -54,11 +54,11 @@ def digest_part(ReadSnapshot snapshot not None, uint64_t group_id, bytes behind 
 
 cdef int _digest(ReadSnapshot snapshot, MDB_cursor *cursor, Slice first, Part *part) noexcept nogil:
     """Digest records until the part ends or the read is cancelled. Returns a code for `check`."""
-    cdef uint8_t[TABLE_ID_SIZE + USER_KEY_MAX + 1] room
+    cdef uint8_t[TABLE_ID_SIZE + USER_KEY_MAX + 1] scratch
     cdef MDB_val key, value
     cdef Record record
     cdef size_t size
-    stored_key(room, part.table, first, &key)
+    stored_key(scratch, part.table, first, &key)
     cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while code == 0 and number_read(<const uint8_t *>key.mv_data) == part.table:
         code = record_open(snapshot.txn, &key, &value, &record)

@@ -43,7 +43,7 @@ cdef class Environment:
     cdef int descriptor         # descriptor of the data file; -1 if it is not open
     # Disk space to reserve after the last page of the file, and the offset up to which it is
     # reserved.
-    cdef int64_t room_bytes, reserved_end
+    cdef int64_t reserve_ahead_bytes, reserved_end
     cdef object checkpoints     # a CheckpointFile, or None if each commit is synced
     cdef MDB_txn *pin           # read transaction that protects the newest checkpoint's pages
     cdef MDB_txn *doubtful_pin  # like pin, for a checkpoint whose sync has failed
@@ -60,7 +60,7 @@ cdef class Environment:
 
     cdef int _free_spares(self) noexcept nogil
     cdef void _write_out(self) noexcept nogil
-    cdef void _reserve_room(self) noexcept nogil
+    cdef void _reserve_space(self) noexcept nogil
     cdef int64_t _file_bytes(self) noexcept nogil
 
     # The approximate number of bytes that the next checkpoint has to write. For any thread.

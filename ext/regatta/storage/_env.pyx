@@ -197,7 +197,8 @@ cdef class Environment:
             self._check(mdb_env_sync(self.env, 1))
             sync_directory(self.path)
             if checkpointed:
-                self.room_bytes = min(limits.file_room_bytes, self.disk_bytes()[1] // 32)
+                self.reserve_ahead_bytes = min(limits.file_reserve_ahead_bytes,
+                                               self.disk_bytes()[1] // 32)
                 self._begin_at_checkpoint()
         except BaseException:
             self.close()
@@ -267,7 +268,7 @@ cdef class Environment:
             if code == 0:
                 self._write_out()
                 code = mdb_env_sync(self.env, 1)
-                self._reserve_room()
+                self._reserve_space()
         try:
             raise_unless_done(code)
             copy = PyBytes_FromStringAndSize(<char *>meta, META_BYTES)
@@ -383,7 +384,7 @@ cdef class Environment:
         except OSError as error:
             raise StartError(f"cannot open {self.path}: {error.strerror}", OPEN_REMEDY) from None
 
-    cdef void _reserve_room(self) noexcept nogil:
+    cdef void _reserve_space(self) noexcept nogil:
         """Reserve disk space after the end of the file.
 
         This lets the node replay the journal and write a checkpoint even if other files have filled
@@ -391,12 +392,14 @@ cdef class Environment:
         """
         cdef statvfs_result system
         cdef int64_t end = self._file_bytes()
-        if end + self.room_bytes // 2 <= self.reserved_end or fstatvfs(self.descriptor, &system) != 0:
+        if (end + self.reserve_ahead_bytes // 2 <= self.reserved_end
+                or fstatvfs(self.descriptor, &system) != 0):
             return
         # Leave space for the other environment.
-        if (<int64_t>(system.f_bavail * system.f_frsize) >= 4 * self.room_bytes
-                and fallocate(self.descriptor, FALLOC_FL_KEEP_SIZE, end, self.room_bytes) == 0):
-            self.reserved_end = end + self.room_bytes
+        if (<int64_t>(system.f_bavail * system.f_frsize) >= 4 * self.reserve_ahead_bytes
+                and fallocate(self.descriptor, FALLOC_FL_KEEP_SIZE, end,
+                              self.reserve_ahead_bytes) == 0):
+            self.reserved_end = end + self.reserve_ahead_bytes
 
     cdef int64_t _file_bytes(self) noexcept nogil:
         """Return the offset at which LMDB's last page ends."""

@@ -247,12 +247,12 @@ cdef int pass_records(Recorder *recorder, uint64_t table, Era *era, Trim *trim,
 
     *end* is set to the first key after these records, unless there are none.
     """
-    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef uint8_t[UNDO_KEY_MAX] scratch
     cdef uint64_t revision, freed
     cdef MDB_val key, value
     cdef Slice changed_key
     cdef Undo undo
-    undo_key(room, table, 0, Slice(NULL, 0), &key)
+    undo_key(scratch, table, 0, Slice(NULL, 0), &key)
     cdef int code = cursor_get(recorder.undos, &key, &value, MDB_SET_RANGE)
     while code == 0 and trim.records_left and undo_key_parse(&key, table, &revision, &changed_key):
         code = undo_parse(&value, &undo)
@@ -278,10 +278,10 @@ cdef int pass_records(Recorder *recorder, uint64_t table, Era *era, Trim *trim,
 cdef int delete_tombstone(MDB_cursor *cursor, uint64_t table, Slice key, uint64_t revision,
                           uint64_t *freed) noexcept nogil:
     """Delete a key's tombstone, unless it names a later change than *revision*."""
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef uint64_t deleted = 0
-    stored_key(room, table, key, &stored)
+    stored_key(scratch, table, key, &stored)
     cdef int code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
     if code == 0:
         code = tombstone_open(&stored, &value, &deleted)
@@ -293,13 +293,13 @@ cdef int delete_tombstone(MDB_cursor *cursor, uint64_t table, Slice key, uint64_
 
 cdef int delete_below(MDB_cursor *cursor, uint64_t table, MDB_val *end) noexcept nogil:
     """Delete a table's undo records below the key *end*, by whole pages where possible."""
-    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef uint8_t[UNDO_KEY_MAX] scratch
     cdef size_t dropped = 1, left = <size_t>-1
     cdef MDB_val key, value
     cdef int code = 0
     while code == 0:
         if dropped:
-            undo_key(room, table, 0, Slice(NULL, 0), &key)
+            undo_key(scratch, table, 0, Slice(NULL, 0), &key)
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if dropped else MDB_NEXT)
         if code != 0 or compare_bytes(<uint8_t *>key.mv_data, key.mv_size, <uint8_t *>end.mv_data,
                                       end.mv_size) >= 0:
@@ -334,11 +334,11 @@ cdef int history_abandon(Tables *tables, MDB_txn *txn) noexcept nogil:
 
 
 cdef int drop_all_ended(Tables *tables, MDB_txn *txn, MDB_cursor *cursor) noexcept nogil:
-    cdef uint8_t[NAME_SIZE_MAX] room
-    cdef Slice name = Slice(&room[0], 0)
+    cdef uint8_t[NAME_SIZE_MAX] scratch
+    cdef Slice name = Slice(&scratch[0], 0)
     cdef int code = ended_next_name(cursor, &name)
     while code == 0:
-        name.data = <uint8_t *>memcpy(room, name.data, name.size)
+        name.data = <uint8_t *>memcpy(scratch, name.data, name.size)
         code = (touch(tables, name) or ended_drop_between(txn, tables.meta, name, 0, ENDLESS)
                 or ended_next_name(cursor, &name))
     return 0 if code == MDB_NOTFOUND else code

@@ -11,12 +11,12 @@ cdef enum:
     KEY_SIZE_MAX = KEY_EXTRA + NAME_SIZE_MAX
 
 
-cdef inline void _key(uint8_t *room, Slice name, uint64_t last, MDB_val *key) noexcept nogil:
-    room[0], room[1] = c'e', <uint8_t>name.size
+cdef inline void _key(uint8_t *scratch, Slice name, uint64_t last, MDB_val *key) noexcept nogil:
+    scratch[0], scratch[1] = c'e', <uint8_t>name.size
     if name.size:
-        memcpy(room + 2, name.data, name.size)
-    number_write(room + 2 + name.size, last)
-    key.mv_data, key.mv_size = room, KEY_EXTRA + name.size
+        memcpy(scratch + 2, name.data, name.size)
+    number_write(scratch + 2 + name.size, last)
+    key.mv_data, key.mv_size = scratch, KEY_EXTRA + name.size
 
 
 cdef inline size_t _head_size(const EndedEra *ended) noexcept nogil:
@@ -49,7 +49,7 @@ cdef int _parse(const MDB_val *key, const MDB_val *value, Slice name, EndedEra *
 
 
 cdef int ended_store(MDB_txn *txn, MDB_dbi meta, Slice name, EndedEra *ended) noexcept nogil:
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef EndedEra stored = ended[0]
     cdef MDB_val key, value = MDB_val(_head_size(ended) + ended.author_size, &stored)
     if ended.quotas.byte_count or ended.quotas.key_count or ended.jumped_to:
@@ -58,15 +58,15 @@ cdef int ended_store(MDB_txn *txn, MDB_dbi meta, Slice name, EndedEra *ended) no
     if ended.jumped_to:
         memcpy(<uint8_t *>&stored + value.mv_size, &ended.jumped_to, sizeof(uint64_t))
         value.mv_size += sizeof(uint64_t)
-    _key(room, name, ended.last, &key)
+    _key(scratch, name, ended.last, &key)
     stored.checksum = stored_checksum(&key, &value)
     return put(txn, meta, &key, &value, 0)
 
 
 cdef int ended_drop(MDB_txn *txn, MDB_dbi meta, Slice name, const EndedEra *ended) noexcept nogil:
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef MDB_val key
-    _key(room, name, ended.last, &key)
+    _key(scratch, name, ended.last, &key)
     cdef int code = delete(txn, meta, &key)
     return garbage_add(txn, meta, ended.table.id) if code == 0 else code
 
@@ -93,18 +93,18 @@ cdef int ended_from(MDB_txn *txn, MDB_dbi meta, Slice name, uint64_t revision,
 
 
 cdef int ended_seek(MDB_cursor *cursor, Slice name, uint64_t revision, EndedEra *ended) noexcept nogil:
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef MDB_val key, value
-    _key(room, name, revision, &key)
+    _key(scratch, name, revision, &key)
     cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     return _parse(&key, &value, name, ended) if code == 0 else code
 
 
 cdef int ended_seek_before(MDB_cursor *cursor, Slice name, uint64_t revision,
                            EndedEra *ended) noexcept nogil:
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef MDB_val key, value
-    _key(room, name, revision, &key)
+    _key(scratch, name, revision, &key)
     cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     if code == 0 or code == MDB_NOTFOUND:
         code = cursor_get(cursor, &key, &value, MDB_PREV if code == 0 else MDB_LAST)
@@ -118,8 +118,8 @@ cdef int ended_step(MDB_cursor *cursor, Slice name, bint backwards, EndedEra *en
 
 
 cdef int ended_next_name(MDB_cursor *cursor, Slice *name) noexcept nogil:
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef MDB_val key, value
-    _key(room, name[0], <uint64_t>-1, &key)
+    _key(scratch, name[0], <uint64_t>-1, &key)
     cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     return MDB_NOTFOUND if code == 0 and not _parse_name(&key, name) else code

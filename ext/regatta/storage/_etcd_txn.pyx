@@ -178,7 +178,7 @@ cdef int _visit(EtcdRun *run, Slice rest, Visit visit) noexcept nogil:
 
 
 cdef int _check(EtcdRun *run, const EtcdOperation *operation) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val key, value
     cdef Record record
     cdef bint is_missing, is_attached
@@ -194,7 +194,7 @@ cdef int _check(EtcdRun *run, const EtcdOperation *operation) noexcept nogil:
         return _malformed(run)
     if not (operation.lease or operation.ignore_value or operation.ignore_lease):
         return 0
-    stored_key(room, run.table.id, operation.key, &key)
+    stored_key(scratch, run.table.id, operation.key, &key)
     code = get(run.txn, run.data, &key, &value)
     if code != 0 and code != MDB_NOTFOUND:
         return code

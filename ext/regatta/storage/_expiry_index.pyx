@@ -22,21 +22,21 @@ def count_added():
     return added
 
 
-cdef inline void _key(uint8_t *room, uint64_t table, uint64_t deadline_ms, Slice key,
+cdef inline void _key(uint8_t *scratch, uint64_t table, uint64_t deadline_ms, Slice key,
                       MDB_val *stored) noexcept nogil:
-    number_write(room, DEADLINES_OF | table)
-    number_write(room + TABLE_ID_SIZE, deadline_ms)
+    number_write(scratch, DEADLINES_OF | table)
+    number_write(scratch + TABLE_ID_SIZE, deadline_ms)
     if key.size:
-        memcpy(room + HEAD_SIZE, key.data, key.size)
-    stored.mv_data, stored.mv_size = room, HEAD_SIZE + key.size
+        memcpy(scratch + HEAD_SIZE, key.data, key.size)
+    stored.mv_data, stored.mv_size = scratch, HEAD_SIZE + key.size
 
 
 cdef int deadline_add(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, Slice key) noexcept nogil:
     global added
-    cdef uint8_t[DEADLINE_KEY_MAX] room
+    cdef uint8_t[DEADLINE_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef Record nothing = new_record(0, 0, Slice(NULL, 0))
-    _key(room, table, deadline_ms, key, &stored)
+    _key(scratch, table, deadline_ms, key, &stored)
     value.mv_data, value.mv_size = NULL, record_size(&nothing)
     cdef int code = cursor_put(cursor, &stored, &value, MDB_RESERVE)
     if code == 0:
@@ -46,9 +46,9 @@ cdef int deadline_add(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, 
 
 
 cdef int deadline_remove(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, Slice key) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] room
+    cdef uint8_t[DEADLINE_KEY_MAX] scratch
     cdef MDB_val stored, value
-    _key(room, table, deadline_ms, key, &stored)
+    _key(scratch, table, deadline_ms, key, &stored)
     cdef int code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
     if code == 0:
         return cursor_delete(cursor)
@@ -61,9 +61,9 @@ cdef int deadline_first(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_m
 
 
 cdef int deadline_seek(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX + 1] room
+    cdef uint8_t[DEADLINE_KEY_MAX + 1] scratch
     cdef MDB_val stored, value
-    _key(room, table, deadline_ms[0], key[0], &stored)
+    _key(scratch, table, deadline_ms[0], key[0], &stored)
     cdef int code = cursor_get(cursor, &stored, &value, MDB_SET_RANGE)
     return _parse(&stored, table, deadline_ms, key) if code == 0 else code
 

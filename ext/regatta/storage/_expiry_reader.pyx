@@ -34,7 +34,7 @@ cdef enum:
 def first_deadlines(ReadSnapshot snapshot not None):
     cdef MDB_cursor *pairs = NULL
     cdef MDB_cursor *tables = NULL
-    cdef uint8_t[TABLE_ID_SIZE] room
+    cdef uint8_t[TABLE_ID_SIZE] scratch
     cdef MDB_val key, value
     cdef uint64_t id = 0, table = 0, group = 0
     cdef dict found = {}
@@ -43,8 +43,8 @@ def first_deadlines(ReadSnapshot snapshot not None):
     check(cursor_open(snapshot.txn, snapshot.environment.data, &pairs))
     code = cursor_open(snapshot.txn, snapshot.environment.meta, &tables)
     while code == 0:
-        number_write(room, DEADLINES_OF | id)
-        key.mv_data, key.mv_size = room, TABLE_ID_SIZE
+        number_write(scratch, DEADLINES_OF | id)
+        key.mv_data, key.mv_size = scratch, TABLE_ID_SIZE
         code = cursor_get(pairs, &key, &value, MDB_SET_RANGE)
         if code == 0 and not _is_in_index(&key):
             code = MDB_NOTFOUND
@@ -63,12 +63,12 @@ def first_deadlines(ReadSnapshot snapshot not None):
 
 def has_expiry_times(ReadSnapshot snapshot not None):
     cdef MDB_cursor *cursor = NULL
-    cdef uint8_t[TABLE_ID_SIZE] room
+    cdef uint8_t[TABLE_ID_SIZE] scratch
     cdef MDB_val key, value
     cdef int code
     snapshot.check_open()
-    number_write(room, DEADLINES_OF)
-    key.mv_data, key.mv_size = room, TABLE_ID_SIZE
+    number_write(scratch, DEADLINES_OF)
+    key.mv_data, key.mv_size = scratch, TABLE_ID_SIZE
     check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     cursor_close(cursor)
@@ -108,8 +108,8 @@ def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, 
 
 def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift_ms,
                   size_t count_max, size_t bytes_max, before=None):
-    cdef uint8_t[DEADLINE_KEY_MAX] room
-    cdef uint8_t[STORED_KEY_MAX] pair_room
+    cdef uint8_t[DEADLINE_KEY_MAX] scratch
+    cdef uint8_t[STORED_KEY_MAX] pair_scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val entry, pair, value
     cdef Buffer batch = [NULL, 0, 0]
@@ -128,10 +128,10 @@ def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift
     if code == MDB_NOTFOUND:
         return None
     check(code)
-    number_write(room, DEADLINES_OF | staged.table.id)
-    number_write(room + TABLE_ID_SIZE, expiry_ms)
-    memcpy(room + INDEX_HEAD_SIZE, <char *>start, len(start))
-    entry.mv_data, entry.mv_size = room, INDEX_HEAD_SIZE + len(start)
+    number_write(scratch, DEADLINES_OF | staged.table.id)
+    number_write(scratch + TABLE_ID_SIZE, expiry_ms)
+    memcpy(scratch + INDEX_HEAD_SIZE, <char *>start, len(start))
+    entry.mv_data, entry.mv_size = scratch, INDEX_HEAD_SIZE + len(start)
     check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
     try:
         with nogil:
@@ -146,7 +146,7 @@ def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift
                     break
                 count += 1
                 # A new expiry time rewrites the whole record, so values count towards the limit.
-                stored_key(pair_room, staged.table.id, key, &pair)
+                stored_key(pair_scratch, staged.table.id, key, &pair)
                 code = get(snapshot.txn, snapshot.environment.data, &pair, &value)
                 size += key.size + (plain_size(&value) if code == 0 else 0)
                 if code == 0 or code == MDB_NOTFOUND:

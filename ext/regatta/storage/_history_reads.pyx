@@ -146,12 +146,12 @@ def history_usage(ReadSnapshot snapshot not None, bytes name not None, uint64_t 
 cdef object oldest_change(ReadSnapshot snapshot, uint64_t table, const Era *era):
     """Return the time of an era's first undo record and the revision before it, or None."""
     cdef OpenCursor on = cursor_on(snapshot, snapshot.environment.history)
-    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef uint8_t[UNDO_KEY_MAX] scratch
     cdef MDB_val key, value
     cdef uint64_t revision
     cdef Slice changed_key
     cdef Undo undo
-    undo_key(room, table, 0, Slice(NULL, 0), &key)
+    undo_key(scratch, table, 0, Slice(NULL, 0), &key)
     cdef int code = cursor_get(on.cursor, &key, &value, MDB_SET_RANGE)
     if code == MDB_NOTFOUND or code == 0 and not undo_key_parse(&key, table, &revision, &changed_key):
         return None
@@ -201,23 +201,23 @@ cdef bytes encoded_pair(MDB_txn *txn, const MDB_val *key, const MDB_val *value, 
         buffer_free(&out)
 
 
-cdef int key_of(uint8_t *room, uint64_t table, bytes key, MDB_val *stored) except -1:
+cdef int key_of(uint8_t *scratch, uint64_t table, bytes key, MDB_val *stored) except -1:
     if not 1 <= len(key) <= USER_KEY_MAX:
         raise ValueError(f"invalid key size: {len(key)} bytes")
-    stored_key(room, table, slice_of(key), stored)
+    stored_key(scratch, table, slice_of(key), stored)
     return 0
 
 
 def version_at(ReadSnapshot snapshot not None, uint64_t table_id, bytes key not None,
                uint64_t revision, bint keys_only):
     cdef Past past = Past(snapshot.txn, snapshot.environment.history, table_id, revision, 0)
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef uint64_t steps = 0
     cdef Record record
     cdef int code
     snapshot.check_open()
-    key_of(room, table_id, key, &stored)
+    key_of(scratch, table_id, key, &stored)
     with nogil:
         code = get_scattered(snapshot.txn, snapshot.environment.data, &stored, &value)
         if code == MDB_NOTFOUND:
@@ -236,11 +236,11 @@ def version_at(ReadSnapshot snapshot not None, uint64_t table_id, bytes key not 
 
 def undo_record(ReadSnapshot snapshot not None, uint64_t table_id, uint64_t revision,
                 bytes key not None, bint keys_only):
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored
     cdef Undo undo
     snapshot.check_open()
-    key_of(room, table_id, key, &stored)
+    key_of(scratch, table_id, key, &stored)
     cdef int code = undo_load(snapshot.txn, snapshot.environment.history, table_id, revision,
                               slice_of(key), &undo)
     check(UNDO_DAMAGED if code == MDB_NOTFOUND else code)
@@ -300,13 +300,14 @@ cdef class ChangedKeys:
 
     cdef int _next(self, size_t visits) noexcept nogil:
         """Move the position to the next change. MDB_NOTFOUND at the end, or after *visits*."""
-        cdef uint8_t[UNDO_KEY_MAX] room
+        cdef uint8_t[UNDO_KEY_MAX] scratch
         cdef MDB_val stored, value
         cdef uint64_t revision
         cdef Slice key
         cdef int code
         while self.revision > self.after:
-            undo_key(room, self.table, self.revision, Slice(&self.start[0], self.start_size), &stored)
+            undo_key(scratch, self.table, self.revision, Slice(&self.start[0], self.start_size),
+                     &stored)
             code = cursor_get(self.on.cursor, &stored, &value, MDB_SET_RANGE)
             if (code == 0 and undo_key_parse(&stored, self.table, &revision, &key)
                     and revision == self.revision and self._selects(key)):
@@ -320,10 +321,10 @@ cdef class ChangedKeys:
 
     cdef int _go_back(self, size_t *visits) noexcept nogil:
         """Move the position to the start of the next older revision that has changed the range."""
-        cdef uint8_t[UNDO_KEY_MAX] room
+        cdef uint8_t[UNDO_KEY_MAX] scratch
         cdef MDB_val stored, value
         cdef Slice key
-        undo_key(room, self.table, self.revision, Slice(NULL, 0), &stored)
+        undo_key(scratch, self.table, self.revision, Slice(NULL, 0), &stored)
         self._start_at(self.low)
         cdef int code = cursor_get(self.on.cursor, &stored, &value, MDB_SET_RANGE)
         if code == 0 or code == MDB_NOTFOUND:

@@ -13,8 +13,8 @@ cdef enum:
 # Returns 0, NOT_A_NUMBER or an error of record_open.
 cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, uint64_t now_ms,
                      int64_t *number, uint64_t *deadline_ms) noexcept nogil
-# Format a number into *room* (NUMBER_SIZE_MAX bytes), and return the text.
-cdef Slice number_format(int64_t number, uint8_t *room) noexcept nogil
+# Format a number into *scratch* (NUMBER_SIZE_MAX bytes), and return the text.
+cdef Slice number_format(int64_t number, uint8_t *scratch) noexcept nogil
 
 cdef inline bint sum_fits(int64_t a, int64_t b) noexcept nogil:
     """Return whether a + b fits into an int64."""

@@ -8,10 +8,10 @@ cdef uint64_t LARGEST = 0x7FFFFFFFFFFFFFFF
 
 cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, uint64_t now_ms,
                      int64_t *number, uint64_t *deadline_ms) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef Record record
-    stored_key(room, table, key, &stored)
+    stored_key(scratch, table, key, &stored)
     cdef int code = get(txn, dbi, &stored, &value)
     number[0] = deadline_ms[0] = 0
     if code != 0:
@@ -42,9 +42,9 @@ cdef bint _parse(Slice text, int64_t *number) noexcept nogil:
     return True
 
 
-cdef Slice number_format(int64_t number, uint8_t *room) noexcept nogil:
+cdef Slice number_format(int64_t number, uint8_t *scratch) noexcept nogil:
     cdef uint64_t left = 0 - <uint64_t>number if number < 0 else <uint64_t>number
-    cdef uint8_t *at = room + NUMBER_SIZE_MAX
+    cdef uint8_t *at = scratch + NUMBER_SIZE_MAX
     while True:
         at -= 1
         at[0] = <uint8_t>(c"0" + left % 10)
@@ -54,4 +54,4 @@ cdef Slice number_format(int64_t number, uint8_t *room) noexcept nogil:
     if number < 0:
         at -= 1
         at[0] = c"-"
-    return Slice(at, <size_t>(room + NUMBER_SIZE_MAX - at))
+    return Slice(at, <size_t>(scratch + NUMBER_SIZE_MAX - at))

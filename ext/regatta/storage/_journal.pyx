@@ -138,20 +138,20 @@ cdef class Journal:
     cdef int _write(self, const uint8_t *items, size_t size, uint64_t blocks) noexcept nogil:
         cdef BlockHead head
         cdef uint64_t block_index, batch_size = size
-        cdef size_t count, room, offset = 0
+        cdef size_t count, capacity, offset = 0
         cdef uint8_t *block = self.frame
         cdef uint8_t *data
         cdef uint8_t *frame_end = self.frame + FRAME_PAGES * PAGE_BYTES
         cdef int code
         head.epoch, self.frame_count = self.epoch, 0
         for block_index in range(blocks):
-            data, room = block + sizeof(head), BLOCK_DATA_BYTES
+            data, capacity = block + sizeof(head), BLOCK_DATA_BYTES
             if block_index == 0:
                 memcpy(data, &batch_size, sizeof(batch_size))
-                data, room = data + sizeof(batch_size), room - sizeof(batch_size)
-            count = min(room, size - offset)
+                data, capacity = data + sizeof(batch_size), capacity - sizeof(batch_size)
+            count = min(capacity, size - offset)
             memcpy(data, items + offset, count)
-            memset(data + count, 0, room - count)
+            memset(data + count, 0, capacity - count)
             offset += count
             head.block_index, head.number = <uint32_t>block_index, self.next_page * BLOCKS_A_PAGE + block_index
             memcpy(block, &head, sizeof(head))
@@ -213,7 +213,7 @@ cdef class Journal:
         Returns None after the last batch. Raises StartError if synced data is missing.
         """
         cdef uint64_t size = 0, block_index = 0, blocks = 1
-        cdef size_t count, room, offset = 0
+        cdef size_t count, capacity, offset = 0
         cdef const uint8_t *block = NULL
         cdef const uint8_t *data
         cdef bytes items = b""
@@ -223,15 +223,15 @@ cdef class Journal:
             if not self._is_next(block, page, block_index):
                 self._check_that_none_follows(page)
                 return None
-            data, room = block + sizeof(BlockHead), BLOCK_DATA_BYTES
+            data, capacity = block + sizeof(BlockHead), BLOCK_DATA_BYTES
             if block_index == 0:
                 memcpy(&size, data, sizeof(size))
                 if size > self.page_count * PAGE_BYTES or pages_for(size) > self.page_count:
                     raise self._damaged(page)
                 blocks = pages_for(size) * BLOCKS_A_PAGE
                 items = PyBytes_FromStringAndSize(NULL, size)
-                data, room = data + sizeof(size), room - sizeof(size)
-            count = min(room, size - offset)
+                data, capacity = data + sizeof(size), capacity - sizeof(size)
+            count = min(capacity, size - offset)
             memcpy(PyBytes_AS_STRING(items) + offset, data, count)
             offset += count
             block_index += 1

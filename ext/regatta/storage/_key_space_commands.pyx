@@ -79,7 +79,7 @@ cdef int key_space_run(Execution *run, MDB_txn *txn, Group *group, Slice message
 cdef int _check_guards(MDB_txn *txn, const Execution *run, const Group *group, Slice rest,
                        CommandStatus *status) noexcept nogil:
     """Reject a transaction if a key has changed whose value the proposer has read for it."""
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val key, value
     cdef Record record
     cdef Slice message
@@ -88,7 +88,7 @@ cdef int _check_guards(MDB_txn *txn, const Execution *run, const Group *group, S
     while next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
         if pair_decode(message, &pair) < 0 or not 1 <= pair.key.size <= USER_KEY_MAX:
             continue
-        stored_key(room, group.table.id, pair.key, &key)
+        stored_key(scratch, group.table.id, pair.key, &key)
         code = get(txn, run.data, &key, &value)
         if code != 0 and code != MDB_NOTFOUND:
             return code

@@ -16,19 +16,20 @@ cdef enum:
 LEASES_OF = <uint64_t>3 << 62
 
 
-cdef inline void _key(uint8_t *room, uint64_t table, uint64_t lease, Slice key, MDB_val *stored) noexcept nogil:
-    number_write(room, LEASES_OF | table)
-    number_write(room + TABLE_ID_SIZE, lease)
+cdef inline void _key(uint8_t *scratch, uint64_t table, uint64_t lease, Slice key,
+                      MDB_val *stored) noexcept nogil:
+    number_write(scratch, LEASES_OF | table)
+    number_write(scratch + TABLE_ID_SIZE, lease)
     if key.size:
-        memcpy(room + HEAD_SIZE, key.data, key.size)
-    stored.mv_data, stored.mv_size = room, HEAD_SIZE + key.size
+        memcpy(scratch + HEAD_SIZE, key.data, key.size)
+    stored.mv_data, stored.mv_size = scratch, HEAD_SIZE + key.size
 
 
 cdef int _store(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice key, uint64_t size) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] room
+    cdef uint8_t[DEADLINE_KEY_MAX] scratch
     cdef Record record = new_record(size, 0, Slice(NULL, 0))
     cdef MDB_val stored, value = MDB_val(record_size(&record), NULL)
-    _key(room, table, lease, key, &stored)
+    _key(scratch, table, lease, key, &stored)
     cdef int code = cursor_put(cursor, &stored, &value, MDB_RESERVE)
     if code == 0:
         record_write(&stored, &value, &record)
@@ -36,9 +37,9 @@ cdef int _store(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice key, u
 
 
 cdef int _find(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice key, MDB_val *value) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] room
+    cdef uint8_t[DEADLINE_KEY_MAX] scratch
     cdef MDB_val stored
-    _key(room, table, lease, key, &stored)
+    _key(scratch, table, lease, key, &stored)
     return cursor_get(cursor, &stored, value, MDB_SET_KEY)
 
 
@@ -71,9 +72,9 @@ cdef int attached_size(MDB_cursor *cursor, uint64_t table, uint64_t lease, uint6
 
 
 cdef int attached_first(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice *key) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] room
+    cdef uint8_t[DEADLINE_KEY_MAX] scratch
     cdef MDB_val stored, value
-    _key(room, table, lease, Slice(<const uint8_t *>b"\0", 1), &stored)
+    _key(scratch, table, lease, Slice(<const uint8_t *>b"\0", 1), &stored)
     return cursor_get(cursor, &stored, &value, MDB_SET_RANGE) or _parse(&stored, table, lease, key)
 
 
@@ -83,9 +84,9 @@ cdef int attached_next(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice
 
 
 cdef int attached_any(MDB_cursor *cursor, uint64_t table) noexcept nogil:
-    cdef uint8_t[HEAD_SIZE] room
+    cdef uint8_t[HEAD_SIZE] scratch
     cdef MDB_val stored, value
-    _key(room, table, 0, Slice(NULL, 0), &stored)
+    _key(scratch, table, 0, Slice(NULL, 0), &stored)
     cdef int code = cursor_get(cursor, &stored, &value, MDB_SET_RANGE)
     if code == 0 and (stored.mv_size < HEAD_SIZE or number_read(<uint8_t *>stored.mv_data) != (LEASES_OF | table)):
         return MDB_NOTFOUND

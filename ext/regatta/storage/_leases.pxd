@@ -21,11 +21,11 @@ cdef inline uint64_t lease_of(Slice key) noexcept nogil:
     return number_read(key.data + LEASE_PREFIX_SIZE) if key.size == LEASE_KEY_SIZE and is_lease_key(key) else 0
 
 
-# Write the user key of a lease's record to *room*, which has LEASE_KEY_SIZE bytes.
-cdef inline Slice lease_key(uint8_t *room, uint64_t lease) noexcept nogil:
-    memcpy(room, lease_prefix(), LEASE_PREFIX_SIZE)
-    number_write(room + LEASE_PREFIX_SIZE, lease)
-    return Slice(room, LEASE_KEY_SIZE)
+# Write the user key of a lease's record to *scratch*, which has LEASE_KEY_SIZE bytes.
+cdef inline Slice lease_key(uint8_t *scratch, uint64_t lease) noexcept nogil:
+    memcpy(scratch, lease_prefix(), LEASE_PREFIX_SIZE)
+    number_write(scratch + LEASE_PREFIX_SIZE, lease)
+    return Slice(scratch, LEASE_KEY_SIZE)
 
 
 # Returns MDB_NOTFOUND unless the lease exists.

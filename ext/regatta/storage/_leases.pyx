@@ -18,9 +18,9 @@ cdef int lease_load(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease, 
 
 
 cdef int _load(MDB_txn *txn, MDB_dbi data, uint64_t table, Slice key, Record *record) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
-    stored_key(room, table, key, &stored)
+    stored_key(scratch, table, key, &stored)
     cdef int code = get(txn, data, &stored, &value)
     return UNDO_DAMAGED if code == 0 and record != NULL and record_verify(&stored, &value, record) < 0 else code
 
@@ -31,12 +31,12 @@ cdef int lease_find(MDB_txn *txn, MDB_dbi data, uint64_t table, uint64_t lease) 
 
 cdef int lease_release(MDB_cursor *cursor, Table *table, Recorder *recorder, uint64_t lease,
                        Deletions *deletions, uint64_t *count) noexcept nogil:
-    cdef uint8_t[USER_KEY_MAX] room
+    cdef uint8_t[USER_KEY_MAX] scratch
     cdef bint is_released = False
     cdef Slice key
     cdef int code = attached_first(cursor, table.id, lease, &key)
     while code == 0:
-        key.data = <uint8_t *>memcpy(room, key.data, key.size)
+        key.data = <uint8_t *>memcpy(scratch, key.data, key.size)
         code = pair_release(cursor, table, recorder, lease, key, &is_released)
         count[0] += is_released
         if is_released and deletions != NULL and deletions_take(deletions, key) < 0:

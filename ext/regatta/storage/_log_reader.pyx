@@ -18,14 +18,14 @@ cdef int log_begin(LogReader *reader, Environment environment, uint64_t group, u
 
 
 cdef int log_next(LogReader *reader, StoredEntry *entry) noexcept nogil:
-    cdef uint8_t[ENTRY_KEY_SIZE] room
+    cdef uint8_t[ENTRY_KEY_SIZE] scratch
     cdef MDB_val key, value
     cdef EntryHead head
     cdef int code
     if not reader.is_begun:
-        number_write(room, reader.group)
-        number_write(room + 8, reader.index)
-        key.mv_data, key.mv_size = room, ENTRY_KEY_SIZE
+        number_write(scratch, reader.group)
+        number_write(scratch + 8, reader.index)
+        key.mv_data, key.mv_size = scratch, ENTRY_KEY_SIZE
     code = cursor_get(reader.cursor, &key, &value, MDB_NEXT if reader.is_begun else MDB_SET_RANGE)
     reader.is_begun = True
     if code != 0:

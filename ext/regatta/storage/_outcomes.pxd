@@ -58,12 +58,12 @@ cdef enum:                      # kinds of records for an entry: the first lette
 cdef enum:
     OUTCOME_KEY_SIZE = 17       # a letter, the group's id and the index
 
-cdef inline void outcome_key(uint8_t *room, uint8_t letter, uint64_t group, uint64_t index,
+cdef inline void outcome_key(uint8_t *scratch, uint8_t letter, uint64_t group, uint64_t index,
                              MDB_val *key) noexcept nogil:
-    room[0] = letter
-    number_write(room + 1, group)
-    number_write(room + 9, index)
-    key.mv_data, key.mv_size = room, OUTCOME_KEY_SIZE
+    scratch[0] = letter
+    number_write(scratch + 1, group)
+    number_write(scratch + 9, index)
+    key.mv_data, key.mv_size = scratch, OUTCOME_KEY_SIZE
 
 cdef struct History:            # which entries of a group's log have known effects; zeroes for all
     uint64_t outcomes_after     # the marks of entries up to this index are unknown

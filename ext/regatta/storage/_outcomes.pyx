@@ -76,9 +76,9 @@ cdef int mark_next(Slice *marks, Slice *rest) noexcept nogil:
 
 cdef int outcome_store(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint64_t index,
                        const uint8_t *content, size_t size) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key
-    outcome_key(room, letter, group, index, &key)
+    outcome_key(scratch, letter, group, index, &key)
     return _store(txn, meta, &key, content, size)
 
 
@@ -106,15 +106,15 @@ cdef int outcomes_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t last
 
 cdef int _drop(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint64_t last,
                size_t *left) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] first_room
-    cdef uint8_t[KEY_SIZE] last_room
+    cdef uint8_t[KEY_SIZE] first_scratch
+    cdef uint8_t[KEY_SIZE] last_scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value, end
     cdef int code = cursor_open(txn, meta, &cursor)
     if code != 0:
         return code
-    outcome_key(first_room, letter, group, 0, &key)
-    outcome_key(last_room, letter, group, last, &end)
+    outcome_key(first_scratch, letter, group, 0, &key)
+    outcome_key(last_scratch, letter, group, last, &end)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while (code == 0 and left[0] > 0 and key.mv_size == KEY_SIZE
            and memcmp(key.mv_data, end.mv_data, KEY_SIZE) <= 0):
@@ -128,16 +128,16 @@ cdef int _drop(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group, uint6
 
 cdef dict outcomes_between(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group,
                            uint64_t first, uint64_t last):
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
     cdef dict found = {}
     cdef int code = cursor_open(txn, meta, &cursor)
     if code != 0:
         raise DataLoss("cannot read the outcomes of log entries")
-    outcome_key(room, letter, group, first, &key)
+    outcome_key(scratch, letter, group, first, &key)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
-    while (code == 0 and key.mv_size == KEY_SIZE and memcmp(key.mv_data, room, KEY_SIZE - 8) == 0
+    while (code == 0 and key.mv_size == KEY_SIZE and memcmp(key.mv_data, scratch, KEY_SIZE - 8) == 0
            and number_read(<uint8_t *>key.mv_data + KEY_SIZE - 8) <= last):
         if not checksum_matches(&key, &value):
             cursor_close(cursor)
@@ -161,13 +161,13 @@ cdef int outcomes_begin(OutcomeReader *reader, MDB_txn *txn, MDB_dbi meta, uint6
 
 cdef int _seek(RecordCursor *records, MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t group,
                uint64_t first) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef int code = cursor_open(txn, meta, &records.cursor)
     if code != 0:
         return code
-    outcome_key(room, letter, group, first, &records.key)
+    outcome_key(scratch, letter, group, first, &records.key)
     code = cursor_get(records.cursor, &records.key, &records.value, MDB_SET_RANGE)
-    return _note_next(records, code, room)
+    return _note_next(records, code, scratch)
 
 
 cdef int _note_next(RecordCursor *records, int code, const uint8_t *like) noexcept nogil:
@@ -212,18 +212,18 @@ cdef void outcomes_end(OutcomeReader *reader) noexcept nogil:
 
 # History: the indexes from which outcomes are known.
 
-cdef inline void _history_key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
-    room[0] = c'h'
-    number_write(room + 1, group)
-    key.mv_data, key.mv_size = room, HISTORY_KEY_SIZE
+cdef inline void _history_key(uint8_t *scratch, uint64_t group, MDB_val *key) noexcept nogil:
+    scratch[0] = c'h'
+    number_write(scratch + 1, group)
+    key.mv_data, key.mv_size = scratch, HISTORY_KEY_SIZE
 
 
 cdef int history_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, History *history) noexcept nogil:
-    cdef uint8_t[HISTORY_KEY_SIZE] room
+    cdef uint8_t[HISTORY_KEY_SIZE] scratch
     cdef MDB_val key, value
     cdef int code
     memset(history, 0, sizeof(History))
-    _history_key(room, group, &key)
+    _history_key(scratch, group, &key)
     code = get(txn, meta, &key, &value)
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
@@ -235,9 +235,9 @@ cdef int history_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, History *histo
 
 
 cdef int history_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const History *history) noexcept nogil:
-    cdef uint8_t[HISTORY_KEY_SIZE] room
+    cdef uint8_t[HISTORY_KEY_SIZE] scratch
     cdef MDB_val key
-    _history_key(room, group, &key)
+    _history_key(scratch, group, &key)
     return _store(txn, meta, &key, history,
                   sizeof(History) if history.compacted_revision else <size_t>SHORT_HISTORY_SIZE)
 
@@ -265,8 +265,8 @@ cdef int history_begin(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t inde
 
 
 cdef int history_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
-    cdef uint8_t[HISTORY_KEY_SIZE] room
+    cdef uint8_t[HISTORY_KEY_SIZE] scratch
     cdef MDB_val key
-    _history_key(room, group, &key)
+    _history_key(scratch, group, &key)
     cdef int code = delete(txn, meta, &key)
     return 0 if code == MDB_NOTFOUND else code

@@ -28,7 +28,8 @@ cdef uint64_t NO_PAGE
 # The check functions return NULL, or a description of the fault that completes "page 17 ...".
 
 # Read from a file; a failed read is reported as a fault.
-cdef const char *file_read(int descriptor, uint64_t offset, void *room, size_t size) noexcept nogil
+cdef const char *file_read(int descriptor, uint64_t offset, void *scratch,
+                           size_t size) noexcept nogil
 # Have the kernel read the pages that the nodes of a valid page point to: children, or large values. It begins at
 # the node *first*, and ends after about *bytes_max*. Returns the first node that is left.
 cdef size_t file_read_ahead(int descriptor, const uint8_t *page, size_t page_size, size_t first,

@@ -9,7 +9,7 @@ from regatta.storage._page cimport (
 from regatta.storage._seal cimport NO_SEAL, page_seal
 
 cdef extern from "<unistd.h>" nogil:
-    ssize_t pread(int descriptor, void *room, size_t size, long long offset)
+    ssize_t pread(int descriptor, void *scratch, size_t size, long long offset)
 
 cdef extern from "<fcntl.h>" nogil:
     enum: POSIX_FADV_WILLNEED
@@ -28,8 +28,9 @@ cdef struct MetaPage:           # the start of pages 0 and 1
     Meta meta
 
 
-cdef const char *file_read(int descriptor, uint64_t offset, void *room, size_t size) noexcept nogil:
-    cdef ssize_t count = pread(descriptor, room, size, <long long>offset)
+cdef const char *file_read(int descriptor, uint64_t offset, void *scratch,
+                           size_t size) noexcept nogil:
+    cdef ssize_t count = pread(descriptor, scratch, size, <long long>offset)
     if count < 0:
         return strerror(errno)
     if count < <ssize_t>size:
@@ -131,15 +132,16 @@ cdef bint is_within(const uint8_t *page, size_t page_size, size_t upper, size_t 
     return node.key_size <= KEY_MAX and offset + <size_t>NODE_HEAD + node.key_size <= page_size
 
 
-cdef const char *value_fault(const Node *node, const Key *key, size_t room, TreeKind kind) noexcept nogil:
-    """Check the value of a leaf's node; the page has *room* bytes from the key on."""
+cdef const char *value_fault(const Node *node, const Key *key, size_t left_bytes,
+                             TreeKind kind) noexcept nogil:
+    """Check the value of a leaf's node; the page has *left_bytes* bytes from the key on."""
     cdef bint is_large = node.flags & NODE_LARGE
-    room -= key.size
+    left_bytes -= key.size
     if node.flags & ~NODE_LARGE != (NODE_TREE if kind == TREE_MAIN else 0):
         return b"has a node with a wrong type"
     if kind == TREE_MAIN and (is_large or value_size(node) != sizeof(Tree)):
         return b"has a node with a wrong type"
-    if room < (sizeof(uint64_t) if is_large else value_size(node)):
+    if left_bytes < (sizeof(uint64_t) if is_large else value_size(node)):
         return b"has a value out of bounds"
     return NULL
 

@@ -57,7 +57,7 @@ cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, c
 cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair *pair,
                      uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
-    cdef MDB_val stored, room
+    cdef MDB_val stored, slot
     cdef Record record = _record_of(pair, revision, NULL)
     cdef int code = record_compress(cursor_txn(cursor), table, &record)
     if code != 0:
@@ -65,18 +65,19 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, Recorder *recorder, const
     stored_key(key_bytes, table.id, pair.key, &stored)
     share_processor(pair.value.size if record.frame.data == NULL else COMPRESSION_EFFORT * pair.value.size)
     # Try an insert first, so that a new key takes only one search.
-    room.mv_data = NULL
-    room.mv_size = record_size(&record)
-    code = cursor_put(cursor, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    slot.mv_data = NULL
+    slot.mv_size = record_size(&record)
+    code = cursor_put(cursor, &stored, &slot, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == MDB_KEYEXIST:
-        code = work_count_freed(work, plain_size(&room))
+        code = work_count_freed(work, plain_size(&slot))
         if code != 0:
             return code
-        return _replace(cursor, table, recorder, &stored, &room, pair, record.frame, revision, previous, number)
+        return _replace(cursor, table, recorder, &stored, &slot, pair, record.frame, revision,
+                        previous, number)
     if code != 0:
         return code
-    record_write(&stored, &room, &record)
-    count_record(table, &stored, &room, &record)
+    record_write(&stored, &slot, &record)
+    count_record(table, &stored, &slot, &record)
     return _record_put(recorder, &stored, NULL, &record, False) or pair_index(cursor, table.id, pair.key, &record)
 
 
@@ -113,7 +114,7 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
                   const MDB_val *old, const Pair *pair, Slice frame, uint64_t revision, Buffer *previous,
                   uint32_t number) noexcept nogil:
     """Replace the record *old*, which is at the cursor. *frame* is that of the new value."""
-    cdef MDB_val room
+    cdef MDB_val slot
     cdef Record before, record
     cdef size_t old_size = old.mv_size, old_plain_size = plain_size(old)
     cdef int code
@@ -132,14 +133,14 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
     code = _record_put(recorder, stored, old, &record, pair.keeps_deadline)
     if code != 0:
         return code
-    room.mv_data = NULL
-    room.mv_size = record_size(&record)
-    code = cursor_put(cursor, stored, &room, MDB_CURRENT | MDB_RESERVE)
+    slot.mv_data = NULL
+    slot.mv_size = record_size(&record)
+    code = cursor_put(cursor, stored, &slot, MDB_CURRENT | MDB_RESERVE)
     if code != 0:
         return code
-    record_write(stored, &room, &record)
-    table.byte_count += plain_size(&room) - old_plain_size
-    table.stored_bytes += room.mv_size - old_size
+    record_write(stored, &slot, &record)
+    table.byte_count += plain_size(&slot) - old_plain_size
+    table.stored_bytes += slot.mv_size - old_size
     table.logical_bytes += logical_size(pair.key.size, record.value.size)
     table.logical_bytes -= min(table.logical_bytes, logical_size(pair.key.size, before.value.size))
     return (_move_deadline(cursor, table, pair.key, before.deadline_ms, record.deadline_ms)
@@ -176,8 +177,8 @@ cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint6
 
 
 cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair *renewal, bint adds_ttl,
-                Buffer *room, Touched *touched) noexcept nogil:
-    """Extend the expiry time of one key, and count it in *touched*. *room* is scratch space."""
+                Buffer *scratch, Touched *touched) noexcept nogil:
+    """Extend the expiry time of one key, and count it in *touched*. *scratch* is scratch space."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
     cdef Record record
@@ -196,10 +197,10 @@ cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair
     touched.added += before_ms == 0
     # Copy the value, since it lies on the page that is about to be written.
     cdef Slice *content = &record.value if record.frame.data == NULL else &record.frame
-    room.size = 0
-    if buffer_append(room, content.data, content.size) < 0:
+    scratch.size = 0
+    if buffer_append(scratch, content.data, content.size) < 0:
         return ENOMEM
-    content.data = room.data
+    content.data = scratch.data
     stored_key(key_bytes, table.id, renewal.key, &stored)
     if before_ms == 0 and recorder != NULL:
         code = record_change(recorder, &stored, &value, UNDO_TTL_ADDED)
@@ -220,24 +221,24 @@ cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair
 
 cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Query *query,
                      const Pair *renewal, bint adds_ttl, Step *step, Touched *touched) noexcept nogil:
-    cdef Buffer room = [NULL, 0, 0]
+    cdef Buffer scratch = [NULL, 0, 0]
     cdef MDB_cursor *cursor = NULL
     cdef int code = cursor_open(txn, dbi, &cursor)
     touched[0] = Touched(0, 0)
     if code != 0:
         return code
     if query.range_end.size:
-        code = _touch_range(cursor, table, recorder, query, renewal.deadline_ms, adds_ttl, step, &room,
-                            touched)
+        code = _touch_range(cursor, table, recorder, query, renewal.deadline_ms, adds_ttl, step,
+                            &scratch, touched)
     else:
-        code = _touch(cursor, table, recorder, renewal, adds_ttl, &room, touched)
-    buffer_free(&room)
+        code = _touch(cursor, table, recorder, renewal, adds_ttl, &scratch, touched)
+    buffer_free(&scratch)
     cursor_close(cursor)
     return code
 
 
 cdef int _touch_range(MDB_cursor *cursor, Table *table, Recorder *recorder, const Query *query,
-                      uint64_t deadline_ms, bint adds_ttl, Step *step, Buffer *room,
+                      uint64_t deadline_ms, bint adds_ttl, Step *step, Buffer *scratch,
                       Touched *touched) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val key, value
@@ -258,7 +259,7 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
             memcpy(key_bytes, key.mv_data, key.mv_size)
             renewal.key.data = key_bytes + TABLE_ID_SIZE
             renewal.key.size = key.mv_size - TABLE_ID_SIZE
-            code = _touch(cursor, table, recorder, &renewal, adds_ttl, room, touched)
+            code = _touch(cursor, table, recorder, &renewal, adds_ttl, scratch, touched)
             if code != 0:
                 return code
             # The cursor may have moved to the expiry index.
@@ -270,7 +271,7 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
 
 
 cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Touched *touched) noexcept nogil:
-    cdef Buffer room = [NULL, 0, 0]
+    cdef Buffer scratch = [NULL, 0, 0]
     cdef MDB_cursor *cursor = NULL
     cdef Slice message
     cdef Pair pair
@@ -280,8 +281,8 @@ cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Tou
         return code
     while code == 0 and next_message(&command, COMMAND_BATCH_FIELD, &message) > 0:
         if pair_decode(message, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
-            code = _touch(cursor, table, NULL, &pair, False, &room, touched)
-    buffer_free(&room)
+            code = _touch(cursor, table, NULL, &pair, False, &scratch, touched)
+    buffer_free(&scratch)
     cursor_close(cursor)
     return code
 

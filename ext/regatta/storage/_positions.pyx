@@ -166,21 +166,21 @@ cdef bint source_is_valid(const Source *source) noexcept nogil:
 
 # Records.
 
-cdef void _key(uint8_t *room, uint64_t group, const SourcePosition *position,
+cdef void _key(uint8_t *scratch, uint64_t group, const SourcePosition *position,
                MDB_val *key) noexcept nogil:
     cdef int i
-    room[0] = c'p'
-    number_write(room + 1, group)
+    scratch[0] = c'p'
+    number_write(scratch + 1, group)
     for i in range(4):
-        room[GROUP_KEY_SIZE + i] = <uint8_t>(<uint32_t>position.partition >> (24 - 8 * i))
-    memcpy(room + HEAD_KEY_SIZE, position.topic, position.topic_size)
-    key.mv_data, key.mv_size = room, HEAD_KEY_SIZE + position.topic_size
+        scratch[GROUP_KEY_SIZE + i] = <uint8_t>(<uint32_t>position.partition >> (24 - 8 * i))
+    memcpy(scratch + HEAD_KEY_SIZE, position.topic, position.topic_size)
+    key.mv_data, key.mv_size = scratch, HEAD_KEY_SIZE + position.topic_size
 
 
 cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
                SourcePosition *position) noexcept nogil:
     """Load the position of a valid *source*, 0 if none is stored."""
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef MDB_val key, value
     cdef int code
     memset(position, 0, sizeof(SourcePosition))
@@ -188,7 +188,7 @@ cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
     position.partition = source.partition
     position.topic_size = <uint32_t>source.topic.size
     memcpy(position.topic, source.topic.data, source.topic.size)
-    _key(room, group, position, &key)
+    _key(scratch, group, position, &key)
     code = get(txn, meta, &key, &value)
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
@@ -197,12 +197,12 @@ cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
 
 cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
                 const SourcePosition *position) noexcept nogil:
-    cdef uint8_t[KEY_SIZE_MAX] room
+    cdef uint8_t[KEY_SIZE_MAX] scratch
     cdef uint8_t[RECORD_SIZE_MAX] content
     cdef PositionRecord record
     cdef End end
     cdef MDB_val key, value
-    _key(room, group, position, &key)
+    _key(scratch, group, position, &key)
     end.complete_ms, end.leader_epoch = position.complete_ms, position.leader_epoch
     end.ttl_ms, end.settings = position.ttl_ms, position.settings
     end.decoding, end.source_table = position.decoding, position.source_table
@@ -285,10 +285,10 @@ cdef bint _is_of_group(const MDB_val *key, uint64_t group) noexcept nogil:
 
 cdef int positions_first(MDB_cursor *cursor, uint64_t group, MDB_val *key,
                          MDB_val *value) noexcept nogil:
-    cdef uint8_t[GROUP_KEY_SIZE] room
-    room[0] = c'p'
-    number_write(room + 1, group)
-    key.mv_data, key.mv_size = room, GROUP_KEY_SIZE
+    cdef uint8_t[GROUP_KEY_SIZE] scratch
+    scratch[0] = c'p'
+    number_write(scratch + 1, group)
+    key.mv_data, key.mv_size = scratch, GROUP_KEY_SIZE
     return cursor_get(cursor, key, value, MDB_SET_RANGE)
 
 

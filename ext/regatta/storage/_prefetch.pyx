@@ -145,9 +145,9 @@ cdef void request_missing(Prefetch *run) noexcept nogil:
 
 
 cdef void look_up(Prefetch *run, MDB_dbi database, uint64_t table, Slice key) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
-    stored_key(room, table, key, &stored)
+    stored_key(scratch, table, key, &stored)
     run.check.is_active, run.check.samples_left = True, MISSING_MAX
     txn_check(run.txn, &run.check)
     get(run.txn, database, &stored, &value)

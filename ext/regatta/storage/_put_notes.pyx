@@ -31,12 +31,12 @@ cdef int put_notes_add(PutNotes *notes, PutNote note) noexcept nogil:
 
 cdef int put_notes_begin(PutNoteReader *reader, MDB_txn *txn, MDB_dbi meta, uint64_t group,
                          uint64_t first) noexcept nogil:
-    cdef uint8_t[OUTCOME_KEY_SIZE] room
+    cdef uint8_t[OUTCOME_KEY_SIZE] scratch
     cdef MDB_val key
     memset(reader, 0, sizeof(PutNoteReader))
     reader.group = group
     cdef int code = cursor_open(txn, meta, &reader.cursor)
-    outcome_key(room, PUT_NOTES, group, first, &key)
+    outcome_key(scratch, PUT_NOTES, group, first, &key)
     return _open_record(reader, &key, MDB_SET_RANGE) if code == 0 else code
 
 

@@ -375,7 +375,7 @@ cdef class RaftLog(BatchWriter):
         if batch.size > 0:
             code = self.journal.append(batch.data, batch.size)
             while code == JOURNAL_FULL or (self._may_retry(code) and not self.closed):
-                code = self._make_room() if code == JOURNAL_FULL else self._wait(code)
+                code = self._make_space() if code == JOURNAL_FULL else self._wait(code)
                 if code == 0:
                     code = self.journal.append(batch.data, batch.size)
             if code == 0 and not self.journal.is_in_place():
@@ -400,7 +400,7 @@ cdef class RaftLog(BatchWriter):
         usleep(RETRY_WAIT_US)
         return 0
 
-    cdef int _make_room(self) noexcept nogil:
+    cdef int _make_space(self) noexcept nogil:
         """Free the journal with a checkpoint of all its items. Returns 0 or an error code."""
         cdef int code = 0
         while code == 0 and self.lanes.count:

@@ -308,7 +308,7 @@ cdef class ReadSnapshot:
             buffer_free(&state)
 
     def last_restored_key(self, uint64_t group_id):
-        cdef uint8_t[TABLE_ID_SIZE] room
+        cdef uint8_t[TABLE_ID_SIZE] scratch
         cdef MDB_cursor *cursor = NULL
         cdef MDB_val key, value
         cdef Restoring found
@@ -316,8 +316,8 @@ cdef class ReadSnapshot:
         check(restoring_load(self.txn, self.environment.meta, group_id, &found))
         if found.table.key_count == 0:
             return b""
-        number_write(room, found.table.id + 1)
-        key.mv_data, key.mv_size = room, TABLE_ID_SIZE
+        number_write(scratch, found.table.id + 1)
+        key.mv_data, key.mv_size = scratch, TABLE_ID_SIZE
         check(cursor_open(self.txn, self.environment.data, &cursor))
         cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
         if code == 0 or code == MDB_NOTFOUND:

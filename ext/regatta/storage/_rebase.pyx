@@ -37,7 +37,7 @@ cdef void rebase_close(Rebase *rebase) noexcept nogil:
 
 
 cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef Record old, record = new_record(rebase.revision, rebase.revision, pair.value)
     cdef bint has_versions = rebase.group.meta.key_space.changed != 0
     cdef MDB_val key, value
@@ -45,7 +45,7 @@ cdef int rebase_put(Rebase *rebase, const Pair *pair) noexcept nogil:
     cdef int code = MDB_NOTFOUND
     record.deadline_ms, record.lease, record.version = pair.deadline_ms, pair.lease, has_versions
     if rebase.group.table.key_count:
-        stored_key(room, rebase.group.table.id, pair.key, &key)
+        stored_key(scratch, rebase.group.table.id, pair.key, &key)
         code = _find_old(rebase, &key, &value)
     if code != 0 and code != MDB_NOTFOUND:
         return code
@@ -95,22 +95,23 @@ cdef int _store(Rebase *rebase, Slice key, Record *record) noexcept nogil:
     if code != 0:
         return code
     cdef size_t size = record_size(record)
-    cdef MDB_val stored, room = MDB_val(size, NULL)
+    cdef MDB_val stored, slot = MDB_val(size, NULL)
     stored_key(key_bytes, rebase.staged.id, key, &stored)
     # An append needs no search, and does not copy a full page to split it.
-    code = cursor_put(rebase.target, &stored, &room, MDB_APPEND | MDB_RESERVE) if rebase.appends else MDB_KEYEXIST
+    code = (cursor_put(rebase.target, &stored, &slot, MDB_APPEND | MDB_RESERVE)
+            if rebase.appends else MDB_KEYEXIST)
     if code == MDB_KEYEXIST:
         rebase.appends = False
-        code = cursor_put(rebase.target, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+        code = cursor_put(rebase.target, &stored, &slot, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == MDB_KEYEXIST:
-        room = MDB_val(size, NULL)
-        code = rebase_delete(rebase, key) or cursor_put(rebase.target, &stored, &room, MDB_RESERVE)
+        slot = MDB_val(size, NULL)
+        code = rebase_delete(rebase, key) or cursor_put(rebase.target, &stored, &slot, MDB_RESERVE)
     if code != 0:
         return code
-    record_write(&stored, &room, record)
-    count_record(rebase.staged, &stored, &room, record)
+    record_write(&stored, &slot, record)
+    count_record(rebase.staged, &stored, &slot, record)
     if not rebase.has_stored:
-        code = cursor_get(rebase.target, &stored, &room, MDB_NEXT)
+        code = cursor_get(rebase.target, &stored, &slot, MDB_NEXT)
         rebase.has_stored, rebase.appends = True, code == MDB_NOTFOUND
     return (0 if rebase.appends else code) or pair_index(rebase.target, rebase.staged.id, key, record)
 
@@ -124,16 +125,16 @@ cdef int rebase_delete(Rebase *rebase, Slice key) noexcept nogil:
 
 
 cdef int rebase_find(Rebase *rebase, Slice key, Record *record) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
-    stored_key(room, rebase.staged.id, key, &stored)
+    stored_key(scratch, rebase.staged.id, key, &stored)
     cdef int code = cursor_get(rebase.target, &stored, &value, MDB_SET_KEY)
     return MDB_NOTFOUND if code == 0 and record_verify(&stored, &value, record) < 0 else code
 
 
 cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) noexcept nogil:
     cdef MDB_cursor *cursor = rebase.target
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef Query query
     step.rest_size = 0
@@ -141,10 +142,10 @@ cdef int rebase_range(Rebase *rebase, Slice key, Slice range_end, Step *step) no
         return _restage(rebase, key)
     memset(&query, 0, sizeof(query))
     query.key, query.range_end = key, range_end
-    stored_key(room, rebase.staged.id, key, &stored)
+    stored_key(scratch, rebase.staged.id, key, &stored)
     cdef int code = pass_leases(cursor, &query, cursor_get(cursor, &stored, &value, MDB_SET_RANGE), &stored, &value)
     while code == 0 and stored.mv_size <= STORED_KEY_MAX and key_in_range(&stored, rebase.staged.id, &query):
-        stored.mv_data = memcpy(room, stored.mv_data, stored.mv_size)
+        stored.mv_data = memcpy(scratch, stored.mv_data, stored.mv_size)
         key = user_key(&stored)
         if step.left == 0:
             step.rest_size = key.size

@@ -212,9 +212,10 @@ cdef inline size_t _plain_record_size(const Record *record) noexcept nogil:
     return size
 
 
-cdef inline void record_write(const MDB_val *key, MDB_val *room, const Record *record) noexcept nogil:
-    """Fill *room*, which is record_size(record) bytes long. The record's tail is not used."""
-    cdef uint8_t *at = <uint8_t *>room.mv_data + CHECKSUM_SIZE
+cdef inline void record_write(const MDB_val *key, MDB_val *slot,
+                              const Record *record) noexcept nogil:
+    """Fill *slot*, which is record_size(record) bytes long. The record's tail is not used."""
+    cdef uint8_t *at = <uint8_t *>slot.mv_data + CHECKSUM_SIZE
     cdef Slice content = record.value
     cdef uint32_t crc
     if record.frame.data != NULL:
@@ -230,5 +231,5 @@ cdef inline void record_write(const MDB_val *key, MDB_val *room, const Record *r
         at[0] = TAG_VALUE
         at = varint_write(at + 1, record.value.size)
         memcpy(at, content.data, content.size)
-    crc = stored_checksum(key, room)
-    memcpy(room.mv_data, &crc, CHECKSUM_SIZE)
+    crc = stored_checksum(key, slot)
+    memcpy(slot.mv_data, &crc, CHECKSUM_SIZE)

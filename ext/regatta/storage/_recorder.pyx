@@ -122,38 +122,38 @@ cdef inline int _link_added_ttl(Recorder *recorder, const MDB_val *key, Undo *un
 
 
 cdef int _store_tombstone(Recorder *recorder, const MDB_val *key, uint64_t *previous) noexcept nogil:
-    cdef MDB_val stored = key[0], room = MDB_val(TOMBSTONE_SIZE, NULL)
-    cdef int code = cursor_put(recorder.tombstones, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    cdef MDB_val stored = key[0], slot = MDB_val(TOMBSTONE_SIZE, NULL)
+    cdef int code = cursor_put(recorder.tombstones, &stored, &slot, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == 0:
         recorder.era.byte_count += record_cost(key.mv_size, TOMBSTONE_SIZE)
     elif code == MDB_KEYEXIST:
-        code = tombstone_open(key, &room, previous)
+        code = tombstone_open(key, &slot, previous)
         if code == 0:
-            code = cursor_put(recorder.tombstones, &stored, &room, MDB_CURRENT | MDB_RESERVE)
+            code = cursor_put(recorder.tombstones, &stored, &slot, MDB_CURRENT | MDB_RESERVE)
     if code == 0:
-        tombstone_write(key, &room, recorder.revision)
+        tombstone_write(key, &slot, recorder.revision)
     return code
 
 
 cdef int _store_undo(Recorder *recorder, Slice key, Undo *undo) noexcept nogil:
     """Store an undo record. If the entry changes a key twice, the first old record is kept."""
     cdef uint8_t[UNDO_KEY_MAX] key_bytes
-    cdef MDB_val stored, room = MDB_val(undo_size(undo), NULL)
+    cdef MDB_val stored, slot = MDB_val(undo_size(undo), NULL)
     cdef Undo first
     undo_key(key_bytes, recorder.table, recorder.revision, key, &stored)
-    cdef int code = cursor_put(recorder.undos, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    cdef int code = cursor_put(recorder.undos, &stored, &slot, MDB_NOOVERWRITE | MDB_RESERVE)
     if code == MDB_KEYEXIST:
         if not undo.flags & UNDO_DELETED:
             return 0
-        code = undo_open(&stored, &room, &first)
+        code = undo_open(&stored, &slot, &first)
         if code != 0:
             return code
         if _set_old(recorder, undo, &first.old) < 0:
             return ENOMEM
-        recorder.era.byte_count -= record_cost(stored.mv_size, room.mv_size)
-        room = MDB_val(undo_size(undo), NULL)
-        code = cursor_put(recorder.undos, &stored, &room, MDB_CURRENT | MDB_RESERVE)
+        recorder.era.byte_count -= record_cost(stored.mv_size, slot.mv_size)
+        slot = MDB_val(undo_size(undo), NULL)
+        code = cursor_put(recorder.undos, &stored, &slot, MDB_CURRENT | MDB_RESERVE)
     if code == 0:
-        undo_write(&stored, &room, undo)
-        recorder.era.byte_count += record_cost(stored.mv_size, room.mv_size)
+        undo_write(&stored, &slot, undo)
+        recorder.era.byte_count += record_cost(stored.mv_size, slot.mv_size)
     return code

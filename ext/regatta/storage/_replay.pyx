@@ -460,7 +460,7 @@ cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uin
 
 
 cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef Record record = new_record(pair.create_revision, pair.mod_revision, pair.value)
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, stored
@@ -468,7 +468,7 @@ cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair) 
     if code != 0:
         return code
     record.deadline_ms, record.version, record.lease = pair.deadline_ms, <uint64_t>pair.version, pair.lease
-    stored_key(room, table.id, pair.key, &key)
+    stored_key(scratch, table.id, pair.key, &key)
     stored = MDB_val(record_size(&record), NULL)
     code = cursor_put(cursor, &key, &stored, MDB_RESERVE)
     if code == 0:

@@ -22,18 +22,18 @@ cdef struct RestoreRecord:
 cdef size_t usual_size = sizeof(RestoreRecord) - STORED_SIZES_MAX
 
 
-cdef void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
-    room[0] = c'r'
-    number_write(room + 1, group)
-    key.mv_data, key.mv_size = room, KEY_SIZE
+cdef void _key(uint8_t *scratch, uint64_t group, MDB_val *key) noexcept nogil:
+    scratch[0] = c'r'
+    number_write(scratch + 1, group)
+    key.mv_data, key.mv_size = scratch, KEY_SIZE
 
 
 cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *found) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key, value
     cdef RestoreRecord stored
     cdef int code
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     code = get(txn, meta, &key, &value)
     if code != 0:
         return code
@@ -49,12 +49,12 @@ cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *f
 
 
 cdef int restoring_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Restoring *restoring) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key, value
     cdef RestoreRecord stored
     memcpy(stored.head, restoring, RESTORING_HEAD_SIZE)
     stored.table, stored.revision_floor = table_head(&restoring.table), restoring.revision_floor
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     value.mv_data, value.mv_size = &stored, usual_size + sizes_write(&restoring.table, stored.sizes)
     cdef uint32_t checksum = stored_checksum(&key, &value)
     memcpy(stored.head, &checksum, sizeof(checksum))
@@ -62,9 +62,9 @@ cdef int restoring_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Resto
 
 
 cdef int restoring_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     return delete(txn, meta, &key)
 
 

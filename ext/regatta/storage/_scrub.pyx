@@ -95,7 +95,7 @@ cdef class Scrub:
     cdef Environment environment
     cdef MDB_txn *txn           # reset between slices
     cdef size_t page_size
-    cdef uint8_t *room          # a page for each level of a tree
+    cdef uint8_t *scratch       # a page for each level of a tree
     cdef Buffer value           # holds a large value
     cdef Meta meta              # meta page of the current snapshot
     cdef Tree trees[STAGES]
@@ -132,12 +132,12 @@ cdef class Scrub:
         if code != 0:
             raise StartError(f"cannot read {environment.path}: {error_text(code).decode()}")
         self.page_size = found.ms_psize
-        self.room = <uint8_t *>malloc(DEPTH_MAX * self.page_size)
-        if self.room == NULL:
+        self.scratch = <uint8_t *>malloc(DEPTH_MAX * self.page_size)
+        if self.scratch == NULL:
             raise MemoryError
 
     def __dealloc__(self):
-        free(self.room)
+        free(self.scratch)
         buffer_free(&self.value)
         if self.txn != NULL:
             self.environment.end_reading(self.txn)
@@ -192,7 +192,7 @@ cdef class Scrub:
     cdef int _find_trees(self) noexcept nogil:
         """Load the roots of the current snapshot. STOPPED if they cannot be read this time."""
         cdef uint64_t number = txn_id(self.txn) & 1
-        cdef const uint8_t *page = self.room
+        cdef const uint8_t *page = self.scratch
         cdef const char *fault = meta_read(self.environment.descriptor, number, self.page_size,
                                            &self.meta)
         cdef Key none, name
@@ -266,7 +266,7 @@ cdef class Scrub:
     cdef int _walk_page(self, uint64_t number, int depth, Key first, Key end) noexcept nogil:
         """Check a page and its subtree, starting at the position where the slice began."""
         cdef TreeKind kind = TREE_FREE if self.stage == STAGE_FREE else TREE_PAIRS
-        cdef const uint8_t *page = self.room + (depth - 1) * self.page_size
+        cdef const uint8_t *page = self.scratch + (depth - 1) * self.page_size
         cdef const char *fault = self._read_page(number, depth, kind, &first, &end)
         cdef Key key, next_key, position
         cdef Node node, next_node
@@ -301,7 +301,7 @@ cdef class Scrub:
     cdef const char *_read_page(self, uint64_t number, int depth, TreeKind kind, const Key *first,
                                 const Key *end) noexcept nogil:
         """Read a page to the buffer of its level, and return its fault."""
-        cdef uint8_t *page = self.room + (depth - 1) * self.page_size
+        cdef uint8_t *page = self.scratch + (depth - 1) * self.page_size
         cdef const char *fault
         self.page_count += 1
         self.bytes_left -= self.page_size

@@ -49,17 +49,17 @@ class TransferState(NamedTuple):
     last: bytes
 
 
-cdef inline void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
-    room[0] = c'c'
-    number_write(room + 1, group)
-    key.mv_data, key.mv_size = room, KEY_SIZE
+cdef inline void _key(uint8_t *scratch, uint64_t group, MDB_val *key) noexcept nogil:
+    scratch[0] = c'c'
+    number_write(scratch + 1, group)
+    key.mv_data, key.mv_size = scratch, KEY_SIZE
 
 
 cdef int transfer_load(MDB_txn *txn, MDB_dbi meta, uint64_t group,
                        Transfer *transfer) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key, value
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     cdef int code = get(txn, meta, &key, &value)
     return _parse(&key, &value, transfer) if code == 0 else code
 
@@ -84,11 +84,11 @@ cdef int _parse(const MDB_val *key, const MDB_val *value, Transfer *transfer) no
 
 cdef int transfer_store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
                         const Transfer *transfer) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef uint8_t[RECORD_SIZE_MAX] content
     cdef TransferRecord record
     cdef MDB_val key, value
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     cdef size_t last_at = sizeof(record) + sizes_write(&transfer.table, content + sizeof(record))
     record.checksum, record.state = 0, <uint16_t>transfer.state
     record.size_words = <uint16_t>((last_at - sizeof(record)) // 8)
@@ -104,9 +104,9 @@ cdef int transfer_store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
 
 
 cdef int transfer_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     return delete(txn, meta, &key)
 
 

@@ -84,10 +84,10 @@ cdef Slice LEASES = Slice(<const uint8_t *>lease_prefix(), LEASE_PREFIX_SIZE)
 cdef Slice LEASES_END = Slice(<const uint8_t *>b"\377\377\377\377\377\377\377\377\0lease\0\1", LEASE_PREFIX_SIZE)
 
 
-cdef inline void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
-    room[0] = c'm'
-    number_write(room + 1, group)
-    key.mv_data, key.mv_size = room, KEY_SIZE
+cdef inline void _key(uint8_t *scratch, uint64_t group, MDB_val *key) noexcept nogil:
+    scratch[0] = c'm'
+    number_write(scratch + 1, group)
+    key.mv_data, key.mv_size = scratch, KEY_SIZE
 
 
 cdef inline Slice _rest(const Staging *staging) noexcept nogil:
@@ -123,9 +123,9 @@ cdef inline bint _is_behind(const Staging *staging) noexcept nogil:
 cdef int _load(MDB_txn *txn, MDB_dbi meta, uint64_t group, const uint8_t *id,
                Staging *staging) noexcept nogil:
     """Load a group's record. Returns MDB_NOTFOUND unless it belongs to the restore *id*."""
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key, value
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     cdef int code = get(txn, meta, &key, &value)
     if code != 0:
         return code
@@ -147,10 +147,10 @@ cdef bint _parse(Slice record, Staging *staging) noexcept nogil:
 
 
 cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group, Staging *staging) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key, value = MDB_val(_fixed_size(staging) + staging.outdated_size, staging)
     memcpy(&staging.keys[_fixed_size(staging) - HEAD_SIZE], staging.outdated, staging.outdated_size)
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     staging.checksum = stored_checksum(&key, &value)
     return put(txn, meta, &key, &value, 0)
 
@@ -175,12 +175,12 @@ cdef int staging_check(MDB_txn *txn, MDB_dbi meta, const Group *group, const Res
 
 
 cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key
     if not group.local.is_staging:
         return 0
     group.local.is_staging = False
-    _key(room, group.id, &key)
+    _key(scratch, group.id, &key)
     cdef int code = delete(txn, meta, &key)
     return 0 if code == MDB_NOTFOUND else code
 
@@ -253,7 +253,7 @@ cdef int _drop_without_ttl(Rebase *rebase, Slice key) noexcept nogil:
 # Snapshots.
 
 cdef int staging_encode(MDB_txn *txn, MDB_dbi meta, uint64_t group, Buffer *state) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key, value
     cdef Restoring restoring
     cdef int code = restoring_load(txn, meta, group, &restoring)
@@ -262,7 +262,7 @@ cdef int staging_encode(MDB_txn *txn, MDB_dbi meta, uint64_t group, Buffer *stat
     if (buffer_append(state, &restoring, RESTORING_HEAD_SIZE) < 0
             or buffer_append(state, &restoring.revision_floor, sizeof(uint64_t)) < 0):
         return ENOMEM
-    _key(room, group, &key)
+    _key(scratch, group, &key)
     code = get(txn, meta, &key, &value)
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
@@ -331,10 +331,10 @@ cdef void _begin(Staging *staging, const Command *command) noexcept nogil:
 
 cdef int _copy(MDB_cursor *source, MDB_cursor *target, uint64_t table, Table *staged,
                Staging *staging, size_t left, bint leases_only) noexcept nogil:
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef Buffer record = [NULL, 0, 0]
     cdef MDB_val key, value
-    stored_key(room, table, _rest(staging), &key)
+    stored_key(scratch, table, _rest(staging), &key)
     staging.rest_size = 0
     cdef int code = cursor_get(source, &key, &value, MDB_SET_RANGE)
     while (code == 0 and TABLE_ID_SIZE < key.mv_size <= STORED_KEY_MAX
@@ -353,11 +353,11 @@ cdef int _copy(MDB_cursor *source, MDB_cursor *target, uint64_t table, Table *st
 cdef int _copy_record(MDB_cursor *target, Table *staged, const MDB_val *key, const MDB_val *value,
                       Buffer *scratch) noexcept nogil:
     """Store a record under the staged table's id. A damaged record stays damaged."""
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] key_scratch
     cdef MDB_val stored, copy
     cdef Record record
     scratch.size = 0
-    stored_key(room, staged.id, user_key(key), &stored)
+    stored_key(key_scratch, staged.id, user_key(key), &stored)
     cdef int code = record_convert(cursor_txn(target), staged, key, value, &stored, scratch)
     if code != 0:
         return code
@@ -424,7 +424,7 @@ cdef int _guard(Part *part, Slice key, Slice range_end) noexcept nogil:
 cdef bint _is_of_lock(Rebase *rebase, Slice key) noexcept nogil:
     """Return whether a key that has just been written or deleted was, and still is, that of a lock."""
     cdef uint64_t table = rebase.group.table.id, lease = named_lease(key)
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef Record record
     if lease == 0 or key.size > USER_KEY_MAX:
@@ -432,7 +432,7 @@ cdef bint _is_of_lock(Rebase *rebase, Slice key) noexcept nogil:
     cdef bint is_staged = rebase_find(rebase, key, &record) == 0
     if is_staged and not is_lock(key, &record):
         return False
-    stored_key(room, table, key, &stored)
+    stored_key(scratch, table, key, &stored)
     if get_scattered(rebase.txn, rebase.data, &stored, &value) == 0:
         return is_stored_lock(key, &value)
     return is_staged or lease_find(rebase.txn, rebase.data, table, lease) == 0

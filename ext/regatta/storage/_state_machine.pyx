@@ -641,7 +641,7 @@ cdef class StateMachine(BatchWriter):
             code = groups_store(&self.tables.groups, txn, self.environment.meta)
         if code == 0 and self.tables.counters_dirty:
             code = counters_store(txn, self.environment.meta, &self.tables.counters)
-        return self._make_room_for_results() if code == 0 else code
+        return self._make_space_for_results() if code == 0 else code
 
     cdef int before_visible(self) noexcept nogil:
         """Wait until the entries of the batch are durable in the log."""
@@ -651,7 +651,7 @@ cdef class StateMachine(BatchWriter):
             return 0
         return ETIMEDOUT if self.closed else ITEM_UNDONE
 
-    cdef int _make_room_for_results(self) noexcept nogil:
+    cdef int _make_space_for_results(self) noexcept nogil:
         """Allocate memory for the results now, since a committed batch cannot be repeated."""
         cdef int code = 0
         pthread_mutex_lock(&self.results_lock)

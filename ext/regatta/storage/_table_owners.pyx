@@ -26,14 +26,14 @@ cdef int owner_store(MDB_txn *txn, MDB_dbi meta, const Owner *owner) noexcept no
 
 
 cdef int owner_next(MDB_txn *txn, MDB_dbi meta, Owner *owner) noexcept nogil:
-    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_cursor *cursor = NULL
-    cdef MDB_val value, key = MDB_val(KEY_SIZE, &room[0])
+    cdef MDB_val value, key = MDB_val(KEY_SIZE, &scratch[0])
     cdef int code = cursor_open(txn, meta, &cursor)
     if code != 0:
         return code
-    room[0] = owner.letter
-    number_write(&room[1], owner.id + 1)
+    scratch[0] = owner.letter
+    number_write(&scratch[1], owner.id + 1)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while code == 0:
         if (<uint8_t *>key.mv_data)[0] != owner.letter:

@@ -64,14 +64,14 @@ cdef inline uint64_t undo_prefix(uint64_t table) noexcept nogil:
     return table | <uint64_t>1 << 63
 
 
-cdef inline void undo_key(uint8_t *room, uint64_t table, uint64_t revision, Slice key,
+cdef inline void undo_key(uint8_t *scratch, uint64_t table, uint64_t revision, Slice key,
                           MDB_val *stored) noexcept nogil:
-    """Write the key of an undo record to *room*, which has UNDO_KEY_MAX bytes."""
-    number_write(room, undo_prefix(table))
-    number_write(room + TABLE_ID_SIZE, revision)
+    """Write the key of an undo record to *scratch*, which has UNDO_KEY_MAX bytes."""
+    number_write(scratch, undo_prefix(table))
+    number_write(scratch + TABLE_ID_SIZE, revision)
     if key.size:
-        memcpy(room + UNDO_KEY_HEAD, key.data, key.size)
-    stored.mv_data, stored.mv_size = room, UNDO_KEY_HEAD + key.size
+        memcpy(scratch + UNDO_KEY_HEAD, key.data, key.size)
+    stored.mv_data, stored.mv_size = scratch, UNDO_KEY_HEAD + key.size
 
 
 cdef inline bint undo_key_parse(const MDB_val *stored, uint64_t table, uint64_t *revision,
@@ -93,8 +93,8 @@ cdef inline Slice user_key(const MDB_val *stored) noexcept nogil:
 # Return the disk space that a record of these sizes takes.
 cdef uint64_t record_cost(size_t key_size, size_t value_size) noexcept nogil
 cdef size_t undo_size(const Undo *undo) noexcept nogil
-# Fill *room*, which is undo_size(undo) bytes long.
-cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexcept nogil
+# Fill *scratch*, which is undo_size(undo) bytes long.
+cdef void undo_write(const MDB_val *key, MDB_val *slot, const Undo *undo) noexcept nogil
 # Parse an undo record without verifying its checksum.
 cdef int undo_parse(const MDB_val *value, Undo *undo) noexcept nogil
 # Verify and parse an undo record.
@@ -104,7 +104,7 @@ cdef int undo_load(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t revis
                    Undo *undo) noexcept nogil
 # *revision* is 0 if the key has no tombstone.
 cdef int tombstone_load(MDB_txn *txn, MDB_dbi history, const MDB_val *key, uint64_t *revision) noexcept nogil
-cdef void tombstone_write(const MDB_val *key, MDB_val *room, uint64_t revision) noexcept nogil
+cdef void tombstone_write(const MDB_val *key, MDB_val *slot, uint64_t revision) noexcept nogil
 cdef int tombstone_open(const MDB_val *key, const MDB_val *value, uint64_t *revision) noexcept nogil
 # Find the last change of an era up to *revision*. Both results are 0 if no record of it is left.
 cdef int change_up_to(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t *revision,

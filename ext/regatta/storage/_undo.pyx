@@ -22,9 +22,9 @@ cdef uint64_t record_cost(size_t key_size, size_t value_size) noexcept nogil:
     return NODE_COST + key_size + value_size
 
 
-cdef inline void seal(const MDB_val *key, MDB_val *room) noexcept nogil:
-    cdef uint32_t checksum = stored_checksum(key, room)
-    memcpy(room.mv_data, &checksum, CHECKSUM_SIZE)
+cdef inline void seal(const MDB_val *key, MDB_val *slot) noexcept nogil:
+    cdef uint32_t checksum = stored_checksum(key, slot)
+    memcpy(slot.mv_data, &checksum, CHECKSUM_SIZE)
 
 
 # Undo records.
@@ -34,8 +34,8 @@ cdef size_t undo_size(const Undo *undo) noexcept nogil:
             + undo.author.size + undo.old.mv_size)
 
 
-cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexcept nogil:
-    cdef uint8_t *at = <uint8_t *>room.mv_data + CHECKSUM_SIZE
+cdef void undo_write(const MDB_val *key, MDB_val *slot, const Undo *undo) noexcept nogil:
+    cdef uint8_t *at = <uint8_t *>slot.mv_data + CHECKSUM_SIZE
     at[0], at[1] = <uint8_t>(undo.flags | (UNDO_HAS_STEP if undo.step else 0)), <uint8_t>undo.author.size
     memcpy(at + 2, &undo.time_ms, 8)
     at += UNDO_HEAD - CHECKSUM_SIZE
@@ -48,7 +48,7 @@ cdef void undo_write(const MDB_val *key, MDB_val *room, const Undo *undo) noexce
         memcpy(at, undo.author.data, undo.author.size)
     if undo.old.mv_size:
         memcpy(at + undo.author.size, undo.old.mv_data, undo.old.mv_size)
-    seal(key, room)
+    seal(key, slot)
 
 
 cdef int undo_parse(const MDB_val *value, Undo *undo) noexcept nogil:
@@ -79,16 +79,16 @@ cdef int undo_open(const MDB_val *key, const MDB_val *value, Undo *undo) noexcep
 
 cdef int undo_load(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t revision, Slice key,
                    Undo *undo) noexcept nogil:
-    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef uint8_t[UNDO_KEY_MAX] scratch
     cdef MDB_val stored, value
-    undo_key(room, table, revision, key, &stored)
+    undo_key(scratch, table, revision, key, &stored)
     cdef int code = get_scattered(txn, history, &stored, &value)
     return undo_open(&stored, &value, undo) if code == 0 else code
 
 
 cdef int change_up_to(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t *revision,
                       uint64_t *time_ms) noexcept nogil:
-    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef uint8_t[UNDO_KEY_MAX] scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
     cdef Slice changed_key
@@ -96,7 +96,7 @@ cdef int change_up_to(MDB_txn *txn, MDB_dbi history, uint64_t table, uint64_t *r
     cdef int code = cursor_open(txn, history, &cursor)
     if code != 0:
         return code
-    undo_key(room, table, revision[0] + 1, Slice(NULL, 0), &key)
+    undo_key(scratch, table, revision[0] + 1, Slice(NULL, 0), &key)
     revision[0] = time_ms[0] = 0
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     if code == 0 or code == MDB_NOTFOUND:
@@ -119,9 +119,9 @@ cdef int tombstone_load(MDB_txn *txn, MDB_dbi history, const MDB_val *key, uint6
     return 0 if code == MDB_NOTFOUND else code
 
 
-cdef void tombstone_write(const MDB_val *key, MDB_val *room, uint64_t revision) noexcept nogil:
-    memcpy(<uint8_t *>room.mv_data + CHECKSUM_SIZE, &revision, 8)
-    seal(key, room)
+cdef void tombstone_write(const MDB_val *key, MDB_val *slot, uint64_t revision) noexcept nogil:
+    memcpy(<uint8_t *>slot.mv_data + CHECKSUM_SIZE, &revision, 8)
+    seal(key, slot)
 
 
 cdef int tombstone_open(const MDB_val *key, const MDB_val *value, uint64_t *revision) noexcept nogil:

@@ -26,7 +26,7 @@ cdef inline uint64_t _cost(size_t stored_key_size, size_t old_size, size_t autho
 
 
 def batch_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes batch not None, size_t author_size):
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef Slice message, rest = Slice(<const uint8_t *><char *>batch, <size_t>len(batch))
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
@@ -38,7 +38,7 @@ def batch_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes batch no
     with nogil:
         while code in (0, MDB_NOTFOUND) and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
             if pair_decode(message, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
-                stored_key(room, table_id, pair.key, &key)
+                stored_key(scratch, table_id, pair.key, &key)
                 code = cursor_get(cursor, &key, &value, MDB_SET_KEY)
                 total += _cost(TABLE_ID_SIZE + pair.key.size, plain_size(&value) if code == 0 else 0, author_size)
         cursor_close(cursor)
@@ -48,7 +48,7 @@ def batch_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes batch no
 
 def range_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes first not None,
                bytes range_end not None, size_t author_size, size_t keys_max):
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
     cdef Query query
@@ -59,7 +59,7 @@ def range_cost(ReadSnapshot snapshot not None, uint64_t table_id, bytes first no
     memset(&query, 0, sizeof(query))
     query.key = Slice(<const uint8_t *><char *>first, <size_t>len(first))
     query.range_end = Slice(<const uint8_t *><char *>range_end, <size_t>len(range_end))
-    stored_key(room, table_id, query.key, &key)
+    stored_key(scratch, table_id, query.key, &key)
     snapshot.check_open()
     check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
     with nogil:

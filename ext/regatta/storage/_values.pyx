@@ -57,7 +57,7 @@ cdef void _end_thread(void *ended) noexcept nogil:
     free(state)
 
 
-cdef inline int _make_room(Buffer *buffer, size_t size) noexcept nogil:
+cdef inline int _make_space(Buffer *buffer, size_t size) noexcept nogil:
     if buffer.capacity > KEPT_BYTES >= size:
         buffer_free(buffer)
     return buffer_reserve(buffer, size)
@@ -67,7 +67,7 @@ cdef int record_decompress(MDB_txn *txn, uint64_t table, Record *record, ValueBu
     cdef ThreadState *state = _own_state()
     cdef size_t head_size = record.tail.size, size = record.value.size
     cdef uint32_t checksum
-    if state == NULL or _make_room(&state.values[<int>buffer], head_size + size + SPARE_BYTES) < 0:
+    if state == NULL or _make_space(&state.values[<int>buffer], head_size + size + SPARE_BYTES) < 0:
         return ENOMEM
     cdef uint8_t *tail = state.values[<int>buffer].data
     cdef int code = dictionary_hold(txn, table, &state.shared) or decompress(
@@ -100,7 +100,7 @@ cdef int record_compress(MDB_txn *txn, Table *table, Record *record) noexcept no
 
 cdef int _compress(MDB_txn *txn, uint64_t table, Record *record, size_t capacity) noexcept nogil:
     cdef ThreadState *state = _own_state()
-    if state == NULL or _make_room(&state.frame, CHECKSUM_SIZE + capacity) < 0:
+    if state == NULL or _make_space(&state.frame, CHECKSUM_SIZE + capacity) < 0:
         return ENOMEM
     cdef int code = dictionary_hold(txn, table, &state.shared)
     if code != 0:
@@ -124,12 +124,12 @@ cdef int record_convert(MDB_txn *txn, Table *table, const MDB_val *key, const MD
     code = code or record_compress(txn, table, &record)
     if code != 0:
         return code
-    cdef MDB_val room = MDB_val(record_size(&record), NULL)
-    if buffer_reserve(out, room.mv_size) < 0:
+    cdef MDB_val slot = MDB_val(record_size(&record), NULL)
+    if buffer_reserve(out, slot.mv_size) < 0:
         return ENOMEM
-    room.mv_data = out.data + out.size
-    record_write(new_key, &room, &record)
-    out.size += room.mv_size
+    slot.mv_data = out.data + out.size
+    record_write(new_key, &slot, &record)
+    out.size += slot.mv_size
     return 0
 
 

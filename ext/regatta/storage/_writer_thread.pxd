@@ -99,6 +99,6 @@ cdef class BatchWriter:
     cdef int _try_batch(self, size_t limit, size_t *tried) noexcept nogil
     cdef int _write_picked(self, MDB_txn *txn, size_t limit, size_t *tried) noexcept nogil
     cdef int _pick(self, MDB_txn *txn, size_t *tried) noexcept nogil
-    cdef int _make_room_to_pick(self) noexcept nogil
+    cdef int _make_space_to_pick(self) noexcept nogil
     cdef void _finish_picked(self, size_t done) noexcept nogil
     cdef void _return_picked(self, size_t kept) noexcept nogil

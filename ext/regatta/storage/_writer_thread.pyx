@@ -312,7 +312,7 @@ cdef class BatchWriter:
         cdef int code = 0
         self.picked_count = 0
         while code == 0 and self.batch_size < commit_batch_bytes_max:
-            if self._make_room_to_pick() < 0:
+            if self._make_space_to_pick() < 0:
                 return 0 if tried[0] else ENOMEM
             item = lanes_pick(&self.lanes)
             if item == NULL:
@@ -333,7 +333,7 @@ cdef class BatchWriter:
                 break
         return code
 
-    cdef int _make_room_to_pick(self) noexcept nogil:
+    cdef int _make_space_to_pick(self) noexcept nogil:
         cdef size_t capacity = max(2 * self.picked_capacity, <size_t>256)
         cdef Item **grown
         if self.picked_count < self.picked_capacity:

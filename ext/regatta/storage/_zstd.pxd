@@ -17,8 +17,8 @@ cdef struct Codec:              # the state of one thread; initialize with zeroe
     void *decompressing
 
 cdef struct Dictionary:
-    Buffer content              # followed by room for a short value
-    int is_room_taken
+    Buffer content              # followed by scratch space for a short value
+    int is_scratch_taken
     void *for_decompressing
     void *for_compressing       # NULL until it is first needed
 

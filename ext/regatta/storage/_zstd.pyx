@@ -14,7 +14,7 @@ cdef extern from * nogil:
     void __sync_lock_release(int *cell)
 
 cdef enum:
-    ROOM_BYTES = 8 << 10
+    SCRATCH_BYTES = 8 << 10
     LEVEL = 3
     USUAL_VALUE_BYTES = 1024
     HASH_BITS = 16              # with the next, about 330 KiB for each dictionary that compresses
@@ -35,7 +35,7 @@ cdef void codec_free(Codec *codec) noexcept nogil:
 cdef int dictionary_open(Dictionary *dictionary, Slice content) noexcept nogil:
     global errno
     memset(dictionary, 0, sizeof(Dictionary))
-    if buffer_reserve(&dictionary.content, content.size + ROOM_BYTES + SPARE_BYTES) < 0:
+    if buffer_reserve(&dictionary.content, content.size + SCRATCH_BYTES + SPARE_BYTES) < 0:
         return ENOMEM
     buffer_append(&dictionary.content, content.data, content.size)
     errno = 0
@@ -91,13 +91,13 @@ cdef int decompress(Codec *codec, Dictionary *dictionary, Slice frame, uint8_t *
             return ENOMEM
         ZSTD_DCtx_setParameter(<ZSTD_DCtx *>codec.decompressing, ZSTD_d_format, ZSTD_f_zstd1_magicless)
     # Directly after the dictionary, zstd copies from it without function calls, which saves an eighth of the time.
-    cdef bint has_room = size <= ROOM_BYTES and not __sync_lock_test_and_set(&dictionary.is_room_taken, 1)
-    cdef uint8_t *output = dictionary.content.data + dictionary.content.size if has_room else target
+    cdef bint has_scratch = size <= SCRATCH_BYTES and not __sync_lock_test_and_set(&dictionary.is_scratch_taken, 1)
+    cdef uint8_t *output = dictionary.content.data + dictionary.content.size if has_scratch else target
     cdef size_t found = ZSTD_decompress_usingDDict(<ZSTD_DCtx *>codec.decompressing, output, size + SPARE_BYTES,
                                                    frame.data, frame.size, <ZSTD_DDict *>dictionary.for_decompressing)
-    if has_room:
+    if has_scratch:
         memcpy(target, output, size)
-        __sync_lock_release(&dictionary.is_room_taken)
+        __sync_lock_release(&dictionary.is_scratch_taken)
     return 0 if found == size else ZSTD_MALFORMED
 
 

@@ -42,10 +42,10 @@ class ObjectWriter:
     def write(self, data: bytes) -> None:
         """Append data. Raises BucketError."""
         self._size += len(data)
-        while len(data) > (room := self._part_bytes - len(self._waiting)):
-            self._waiting += data[:room]
+        while len(data) > (free_bytes := self._part_bytes - len(self._waiting)):
+            self._waiting += data[:free_bytes]
             self._send_waiting()
-            data = data[room:]
+            data = data[free_bytes:]
         self._waiting += data
 
     def finish(self) -> None:

@@ -138,10 +138,10 @@ class Link:
         """Queue a message for `pump`, or drop it."""
         is_urgent = message.type in URGENT
         if is_urgent:
-            has_room = len(self._urgent) < limits.peer_urgent_max
+            has_space = len(self._urgent) < limits.peer_urgent_max
         else:
-            has_room = self._waiting_bytes < self._queue_bytes_max
-        if not self.is_open or not has_room:
+            has_space = self._waiting_bytes < self._queue_bytes_max
+        if not self.is_open or not has_space:
             self.lost_count += 1
             self._replicas.on_lost_message(group, message)
             return

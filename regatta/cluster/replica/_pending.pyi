@@ -20,7 +20,7 @@ class Taken(IntEnum):
 
     TAKEN = 0
     BUSY = 1  # too many writes are pending
-    NO_ROOM = 2  # the disk is full
+    NO_SPACE = 2  # the disk is full
 
 @final
 class Backlog:
@@ -34,7 +34,7 @@ class Backlog:
     bytes: int
     work_us: int
     # Reserves disk space. Called with the bytes, the command count, and whether they add data.
-    reserve_room: Callable[[int, int, bool], bool]
+    reserve_space: Callable[[int, int, bool], bool]
     def take(
         self,
         share: Backlog,

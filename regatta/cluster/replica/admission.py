@@ -18,16 +18,16 @@ from regatta.storage.disk_reserve import DiskReserve, is_large
 
 logger = logging.getLogger("regatta.engine")
 
-no_room_at_all = "the disk is full, even for deletes: try again in a moment, or free disk space"
-no_room = (
+no_space_at_all = "the disk is full, even for deletes: try again in a moment, or free disk space"
+no_space = (
     "the disk is nearly full: delete keys or free disk space; "
     "writes resume as soon as there is space"
 )
-# A node stops leading below full_bytes of free space, and may lead again from roomy_bytes.
-full_bytes, roomy_bytes = 16 * limits.MIB, 32 * limits.MIB
+# A node stops leading below full_bytes of free space, and may lead again from ample_bytes.
+full_bytes, ample_bytes = 16 * limits.MIB, 32 * limits.MIB
 
 
-def no_room_for_copy(missing_bytes: int, disk: str = "the disk") -> ResourceExhausted:
+def no_space_for_copy(missing_bytes: int, disk: str = "the disk") -> ResourceExhausted:
     """Return the error for a staged table that does not fit."""
     return ResourceExhausted(
         f"{disk} has no space for a second copy of the table, which needs at least "
@@ -40,10 +40,10 @@ def no_room_for_copy(missing_bytes: int, disk: str = "the disk") -> ResourceExha
 class WriteAdmission:
     """Accepts writes while there is space for them, and logs when space runs out."""
 
-    def __init__(self, backlog: Backlog, room: DiskReserve) -> None:
-        self.room = room
+    def __init__(self, backlog: Backlog, disk_reserve: DiskReserve) -> None:
+        self.disk_reserve = disk_reserve
         self._backlog = backlog  # the node's backlog
-        backlog.reserve_room = self._reserve_room
+        backlog.reserve_space = self._reserve_space
         self.is_short = False  # short of space, as last logged
         self.is_full = False  # at the last check; if so, other nodes should lead
         # The largest rejected command that still does not fit. Small ones may fit into free pages.
@@ -63,13 +63,13 @@ class WriteAdmission:
         full. Commands with *adds_data* are rejected a little earlier, so that deletes still work.
         """
         taken = self._backlog.take(share, command_bytes, work_us, adds_data, count)
-        if taken == Taken.NO_ROOM and adds_data and self._has_room_again(command_bytes, count):
+        if taken == Taken.NO_SPACE and adds_data and self._has_space_again(command_bytes, count):
             taken = self._backlog.take(share, command_bytes, work_us, adds_data, count)
         if taken == Taken.BUSY:
             raise Unavailable(TOO_BUSY, reason=Reason.TOO_MANY_WRITES, outcome=Outcome.NOT_APPLIED)
-        if taken == Taken.NO_ROOM:
+        if taken == Taken.NO_SPACE:
             raise ResourceExhausted(
-                no_room if adds_data else no_room_at_all, reason=Reason.DISK_FULL
+                no_space if adds_data else no_space_at_all, reason=Reason.DISK_FULL
             )
 
     def take_own(self, share: Backlog, command_bytes: int) -> None:
@@ -77,8 +77,8 @@ class WriteAdmission:
 
         Raises ResourceExhausted when the disk is full.
         """
-        if not self._reserve_room(command_bytes, 1, adds_data=False):
-            raise ResourceExhausted(no_room_at_all, reason=Reason.DISK_FULL)
+        if not self._reserve_space(command_bytes, 1, adds_data=False):
+            raise ResourceExhausted(no_space_at_all, reason=Reason.DISK_FULL)
         for backlog in (self._backlog, share):
             backlog.add(1, command_bytes, 0)
 
@@ -88,26 +88,26 @@ class WriteAdmission:
 
         Raises ResourceExhausted unless the rest of the copy fits: *total_bytes*, including those.
         """
-        if (missing_bytes := total_bytes - self.data_room_bytes()) > 0:
-            raise no_room_for_copy(missing_bytes)
-        with self.room.data.setting_aside(next_bytes):
+        if (missing_bytes := total_bytes - self.data_spare_bytes()) > 0:
+            raise no_space_for_copy(missing_bytes)
+        with self.disk_reserve.data.setting_aside(next_bytes):
             yield
 
-    def data_room_bytes(self) -> int:
+    def data_spare_bytes(self) -> int:
         """Measure the data's space above its reserve, which may be negative."""
-        self.room.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
-        return self.room.data.room_bytes
+        self.disk_reserve.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
+        return self.disk_reserve.data.spare_bytes
 
     def check_space(self) -> None:
         """Measure the free space, also while there are no writes."""
         try:
-            self.room.measure(self._backlog.bytes, self._backlog.count)
+            self.disk_reserve.measure(self._backlog.bytes, self._backlog.count)
         except (OSError, ResourceExhausted, StartError) as error:
             logger.debug("cannot measure free disk space: %s", error)
             return  # an error must not stop the caller's timer
-        spaces = (self.room.log, self.room.data)
-        least_bytes = roomy_bytes if self.is_full else full_bytes
-        full = [space.path for space in spaces if space.room_bytes < least_bytes]
+        spaces = (self.disk_reserve.log, self.disk_reserve.data)
+        least_bytes = ample_bytes if self.is_full else full_bytes
+        full = [space.path for space in spaces if space.spare_bytes < least_bytes]
         if full and not self.is_full:
             logger.warning(
                 "the disk is full or nearly full for %s: transferring leadership until there is "
@@ -117,7 +117,7 @@ class WriteAdmission:
         elif self.is_full and not full:
             logger.warning("disk space is available: this node can lead tables again")
         self.is_full = bool(full)
-        if self.room.would_fit(self._rejected_bytes):
+        if self.disk_reserve.would_fit(self._rejected_bytes):
             self._rejected_bytes = 0
         if self.is_short and self.can_grow and not full:
             self._take_writes_again()  # do not wait for a write to discover the free space
@@ -125,20 +125,24 @@ class WriteAdmission:
     @property
     def can_grow(self) -> bool:
         """Whether the file systems had space at the last check, not counting free pages."""
-        return min(self.room.log.free_bytes, self.room.data.free_bytes) >= full_bytes
+        return (
+            min(self.disk_reserve.log.free_bytes, self.disk_reserve.data.free_bytes) >= full_bytes
+        )
 
-    def _reserve_room(self, command_bytes: int, command_count: int, adds_data: bool) -> bool:
+    def _reserve_space(self, command_bytes: int, command_count: int, adds_data: bool) -> bool:
         """Reserve disk space for *command_count* commands. Return whether there was enough."""
         if adds_data and self.is_short:
             return False  # `take` checks whether there is space again
         backlog = self._backlog
-        return self.room.reserve(
+        return self.disk_reserve.reserve(
             command_bytes, backlog.bytes, backlog.count, command_count, adds_data=adds_data
         )
 
-    def _has_room_again(self, command_bytes: int, count: int) -> bool:
+    def _has_space_again(self, command_bytes: int, count: int) -> bool:
         """Check whether there is space for data again, and log a change."""
-        if self.room.reserve(command_bytes, self._backlog.bytes, self._backlog.count, count):
+        if self.disk_reserve.reserve(
+            command_bytes, self._backlog.bytes, self._backlog.count, count
+        ):
             if self.is_short:
                 self._take_writes_again()
             return True
@@ -146,7 +150,7 @@ class WriteAdmission:
             self._rejected_bytes = max(self._rejected_bytes, command_bytes)
         if not self.is_short:
             self.is_short = True
-            spaces = (self.room.log, self.room.data)
+            spaces = (self.disk_reserve.log, self.disk_reserve.data)
             logger.warning(
                 "low disk space for %s: only deletes are accepted until there is more; "
                 "delete keys or free disk space",

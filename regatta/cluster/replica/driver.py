@@ -48,7 +48,7 @@ check_interval_s = 0.01  # between storage checks while storage is active
 delay_s = 0.005  # of work that nobody waits for; see ReadyHandler.release_delayed
 delay_slack_s = 0.0005  # not worth another timer
 stuck = "its disk is not responding"
-room_check_s = 1.0  # between disk space checks in a cluster
+space_check_s = 1.0  # between disk space checks in a cluster
 recovery_poll_ms = 200  # a stuck storage thread sends no wake-up
 APP, SNAP = int(MessageType.APP), int(MessageType.SNAP)
 HEARTBEAT, HEARTBEAT_RESP = int(MessageType.HEARTBEAT), int(MessageType.HEARTBEAT_RESP)
@@ -137,7 +137,7 @@ class Driver:
         # The log thread's progress at the last check, when it last advanced, and if it is stalled.
         self._log_seen, self._log_seen_s, self._log_is_slow = 0, 0.0, False
         self._full_s = 0.0  # when writes last waited for disk space
-        self._room_seen_s = -room_check_s  # time of the last check
+        self._space_seen_s = -space_check_s  # time of the last check
         self._on_failure = on_failure
         self._crash_report = stores.crash_report
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -360,9 +360,9 @@ class Driver:
         if passed > self._cluster.election_ticks:
             self._log_seen_s = now_s  # the process was suspended, so no sync could finish
         self._check_log(now_s)
-        if now_s > self._room_seen_s + room_check_s:
-            self._room_seen_s = now_s
-            self._check_room()
+        if now_s > self._space_seen_s + space_check_s:
+            self._space_seen_s = now_s
+            self._check_space()
         if passed and self._ticker is not None:
             awaited = self._ticker.keepalive_ticks if self._is_idle else 1
             is_late = passed > awaited + 1  # messages from that period are still unread
@@ -397,12 +397,12 @@ class Driver:
             self._run_soon()
         self._log_is_slow = is_slow
         # A full disk is not fatal: space may be freed, and the node can serve reads until then.
-        if self._is_out_of_room:
+        if self._is_out_of_space:
             self._full_s = now_s
         if min(silent_s, now_s - self._full_s) > limits.log_stall_s_max:
             self._fail(f"the log disk has not responded for {silent_s:.0f} s")
 
-    def _check_room(self) -> None:
+    def _check_space(self) -> None:
         """Check whether this node must not lead; if so, report it and transfer leadership."""
         if self._ticker is None or not self._ticker.others:
             return
@@ -417,14 +417,14 @@ class Driver:
     @property
     def write_problem(self) -> str:
         """A short reason why this node rejects writes; empty if it accepts them."""
-        if self.admission.lacks_space or self._is_out_of_room:
+        if self.admission.lacks_space or self._is_out_of_space:
             return "its disk is full"
         if self._log_is_slow:
             return stuck
         return f"its disk rejects writes: {self.storage.stall}" if self.storage.stall else ""
 
     @property
-    def _is_out_of_room(self) -> bool:
+    def _is_out_of_space(self) -> bool:
         """Whether writes are waiting for disk space.
 
         A stall alone does not prove that: a broken disk may report the same error.
@@ -434,7 +434,7 @@ class Driver:
     @property
     def stall(self) -> str:
         """Why writes are waiting for the disk; empty if they are not."""
-        return "the disk is full" if self._is_out_of_room else self.storage.stall
+        return "the disk is full" if self._is_out_of_space else self.storage.stall
 
     def on_messages(self, messages: list[tuple[int, Message]]) -> None:
         """Handle a peer's messages, each with its group. Those for unknown groups are dropped.
@@ -579,7 +579,7 @@ class Driver:
             else:
                 self.admission.take(replica.backlog, len(command), work_us, adds_data=adds_data)
         except ResourceExhausted:
-            self._make_room()
+            self._make_space()
             raise
         waiter: asyncio.Future[Applied] = asyncio.get_running_loop().create_future()
         replica.proposed.append(FutureWrite(command, work_us, waiter))
@@ -759,12 +759,12 @@ class Driver:
             self._batches_seen = batches
             if self.on_applied is not None:
                 self.on_applied()
-            room = self.admission.room
-            room.measure(self.backlog.bytes, self.backlog.count)
+            disk_reserve = self.admission.disk_reserve
+            disk_reserve.measure(self.backlog.bytes, self.backlog.count)
             # The next checkpoint frees pages that only the previous checkpoint needs.
-            self.storage.checkpointer.ask(at_once=room.is_tight, is_awaited=False)
+            self.storage.checkpointer.ask(at_once=disk_reserve.is_tight, is_awaited=False)
         log_batches = self.storage.log.batches
-        if self.admission.room.log.short and log_batches != self._log_batches_seen:
+        if self.admission.disk_reserve.log.short and log_batches != self._log_batches_seen:
             # Removed entries free pages with the next checkpoint.
             self._log_batches_seen = log_batches
             self.storage.log_checkpointer.ask(at_once=True)
@@ -774,11 +774,11 @@ class Driver:
 
     # Disk space.
 
-    def _make_room(self) -> None:
+    def _make_space(self) -> None:
         """Compact all logs to free the pages of entries that are no longer needed."""
         now_s = clock.monotonic()
         if (
-            not self.admission.room.log.short
+            not self.admission.disk_reserve.log.short
             or self._unswept
             or self.handler.compactor.is_busy
             or now_s - self._swept_s < limits.log_sweep_interval_s

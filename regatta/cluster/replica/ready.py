@@ -607,12 +607,12 @@ class ReadyHandler:
                 continue
             applying = self._applying[group]
             work = applying[0]
-            room = work.count - work.taken
-            if len(results) - begin > room:
-                self._results.appendleft((group, results, begin + room))
-            if begin or len(results) > room:
-                results = results[begin : begin + room]
-            if len(results) == room:
+            missing_count = work.count - work.taken
+            if len(results) - begin > missing_count:
+                self._results.appendleft((group, results, begin + missing_count))
+            if begin or len(results) > missing_count:
+                results = results[begin : begin + missing_count]
+            if len(results) == missing_count:
                 applying.popleft()
                 if not applying:
                     del self._applying[group]

@@ -149,7 +149,7 @@ class Members:
             )
             if member.id == engine.node:
                 status.problem = problem_of(engine)
-                status.disk_free_bytes, status.disk_bytes = room_of(engine)
+                status.disk_free_bytes, status.disk_bytes = disk_space_of(engine)
             if reconciler is not None and groups:
                 status.waits_for = reconciler.waits_for(groups) if is_there else f"node {member.id}"
             response.members.append(status)
@@ -165,6 +165,6 @@ def problem_of(engine: Engine) -> str:
     return engine.status.lag if engine.peers.reconciler is not None else ""
 
 
-def room_of(engine: Engine) -> tuple[int, int]:
+def disk_space_of(engine: Engine) -> tuple[int, int]:
     """Return the free bytes and the size of the disk with the least free space."""
     return min(writer.environment.disk_bytes() for writer in engine.status.writers.values())

@@ -79,10 +79,10 @@ async def page(
         for pair in response.kvs:
             cut = pair.key.find(separator, len(prefix)) if separator else -1
             if cut < 0:
-                has_room = found.take_key(pair.key, pair.mod_revision)
+                has_space = found.take_key(pair.key, pair.mod_revision)
             else:
-                has_room = found.take_into_folder(pair.key[: cut + len(separator)])
-            if not has_room:
+                has_space = found.take_into_folder(pair.key[: cut + len(separator)])
+            if not has_space:
                 found.after = pair.key
                 return found
         if not response.more:

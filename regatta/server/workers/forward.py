@@ -57,7 +57,7 @@ class CallForwarder:
         """*socket_path* is the node's socket, *methods* are its gRPC paths; None for any."""
         self.socket_path = socket_path
         self.methods = methods
-        # has_room limits the calls; incomplete requests must not delay complete ones.
+        # has_space limits the calls; incomplete requests must not delay complete ones.
         self.scheduler = FairQueue(busy_calls_max=limits.relayed_calls_max)
         self.count = 0  # calls that are being forwarded
         self.connections: set[ForwardedConnection] = set()
@@ -71,7 +71,7 @@ class CallForwarder:
         """End a call with an error."""
         refuse(call, error)
 
-    def has_room(self, count: int) -> bool:
+    def has_space(self, count: int) -> bool:
         """Return whether a client with *count* forwarded calls may have another.
 
         A client may have at most as many as are left for all others, so that clients with few calls
@@ -104,7 +104,7 @@ class ForwardedConnection:
         forwarder = self.forwarder
         if call.is_grpc and forwarder.methods is not None and call.path not in forwarder.methods:
             forwarder.refuse(call, unknown_method(call.path, forwarder.methods))
-        elif not forwarder.has_room(len(self._calls)):
+        elif not forwarder.has_space(len(self._calls)):
             forwarder.refuse(call, ResourceExhausted(too_many, reason=Reason.OVERLOADED))
         else:
             forwarder.count += 1

@@ -110,7 +110,7 @@ class Engine:
         self.data = stores.data
         self._driver = Driver(stores, node, on_failure, log_bounds, cluster)
         self.history = HistoryTrimmer(
-            *(stores.data, self._driver.storage.machine, self._driver.admission.room.data),
+            *(stores.data, self._driver.storage.machine, self._driver.admission.disk_reserve.data),
             *(self._driver.clock.stamp_ms, history_bounds or HistoryBounds()),
         )
         self._driver.storage.machine.allow_compression(compresses)

@@ -133,7 +133,7 @@ class Peers:
         if request == FOR_NODE_STATE:
             state = self.node_state()
             with suppress(OSError, RegattaError, StartError):
-                state.room_bytes = max(self._driver.admission.data_room_bytes(), 0)
+                state.spare_bytes = max(self._driver.admission.data_spare_bytes(), 0)
             return ChunkResponse(node_state=state).SerializeToString()
         return await self.sender.respond(request)
 
@@ -147,11 +147,13 @@ class Peers:
         responses = await self._ask_others(FOR_NODE_STATE)
         return [one.node_state for one in responses.values() if one]
 
-    async def room_of_others(self) -> dict[int, int]:
+    async def spare_bytes_of_others(self) -> dict[int, int]:
         """Return the space for data on the other nodes that respond, and are new enough."""
         responses = await self._ask_others(FOR_NODE_STATE)
         states = {node: one.node_state for node, one in responses.items() if one}
-        return {node: one.room_bytes for node, one in states.items() if one.HasField("room_bytes")}
+        return {
+            node: one.spare_bytes for node, one in states.items() if one.HasField("spare_bytes")
+        }
 
     async def _ask_others(self, request: bytes) -> dict[int, ChunkResponse | None]:
         nodes = list(self._driver.other_nodes)

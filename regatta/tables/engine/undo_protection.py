@@ -117,14 +117,14 @@ def change_cost(
 
 async def measure_demand(engine: Engine, client: Hashable, name: bytes, byte_count: int) -> Demand:
     """Return the demand of a change that adds *byte_count* to a table's history."""
-    room_bytes = engine.history.protectable_bytes - byte_count
-    if room_bytes < 0:
+    spare_bytes = engine.history.protectable_bytes - byte_count
+    if spare_bytes < 0:
         return Demand(name, byte_count, {})
     with engine.snapshot() as snapshot:
         points = stored_points(engine, snapshot)
 
     def start(snapshot: ReadSnapshot) -> tuple[None, SteppedRead[dict[int, int]]]:
-        return None, SteppedRead(pinned_sizes(snapshot, eras_of(snapshot, points), room_bytes))
+        return None, SteppedRead(pinned_sizes(snapshot, eras_of(snapshot, points), spare_bytes))
 
     async with engine.reading(client) as reading:
         _, pinned = await reading.begin(start)

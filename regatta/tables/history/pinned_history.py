@@ -18,14 +18,14 @@ page_bytes = 4096  # a record of more than half a page takes whole pages
 
 
 def pinned_sizes(
-    snapshot: ReadSnapshot, eras: Sequence[ProtectedEra], room_bytes: int
+    snapshot: ReadSnapshot, eras: Sequence[ProtectedEra], spare_bytes: int
 ) -> Steps[dict[int, int]]:
     """Return the size of each era's undo records after its first point, by table id.
 
-    If the eras fit into *room_bytes* with all their records, nothing is read.
+    If the eras fit into *spare_bytes* with all their records, nothing is read.
     """
     sizes = {one.table_id: one.undo_bytes for one in eras}
-    if sum(one.needed_bytes(one.undo_bytes) for one in eras) <= room_bytes:
+    if sum(one.needed_bytes(one.undo_bytes) for one in eras) <= spare_bytes:
         return sizes
     partly_pinned = [one for one in eras if one.era.floor < one.revision]
     for one in partly_pinned:

@@ -133,7 +133,7 @@ class HistoryTrimmer:
         """The part of the budget that undo points may reserve."""
         return int(self.budget * (1 - spare_share))
 
-    def room_to_keep(self, *, is_all_needed: bool) -> int:
+    def bytes_to_keep(self, *, is_all_needed: bool) -> int:
         """Return the disk space below which the protected history, or else any, is trimmed."""
         protected = map(self._protected_bytes, self.points.keys() & self._kept.keys())
         needed_bytes = self.byte_count if is_all_needed else sum(protected)
@@ -214,9 +214,9 @@ class HistoryTrimmer:
 
     async def _trim(self, refresh: Refresh) -> None:
         await self._measure()
-        room_bytes = self.byte_count + self._unused_bytes
+        spare_bytes = self.byte_count + self._unused_bytes
         self._set_budget(
-            min(self._bytes_max, room_bytes) if self._space.is_tight else self._bytes_max
+            min(self._bytes_max, spare_bytes) if self._space.is_tight else self._bytes_max
         )
         if self.byte_count <= self.budget and not (self._due and self._due[0][0] <= self.now_ms()):
             return
@@ -236,7 +236,7 @@ class HistoryTrimmer:
     def _unused_bytes(self) -> int:
         """The disk space above the margin."""
         # A copy of a table is rejected before it reaches the margin, so it never costs history.
-        return self._space.room_bytes + self._space.set_aside_bytes - self._margin_bytes
+        return self._space.spare_bytes + self._space.set_aside_bytes - self._margin_bytes
 
     def _set_budget(self, budget: int) -> None:
         self.budget = budget if budget >= limits.history_bytes_min else 0
@@ -244,8 +244,8 @@ class HistoryTrimmer:
         slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self._margin_bytes)
         # A protected change must be recorded even if older history has not made room yet.
         expected = (one.byte_count for some in self.points.values() for one in some)
-        room_bytes = max(self._unused_bytes - self.budget, 0)
-        slack += min(max(expected, default=0), self.budget, room_bytes)
+        spare_bytes = max(self._unused_bytes - self.budget, 0)
+        slack += min(max(expected, default=0), self.budget, spare_bytes)
         self._machine.limit_history(self.budget and self.budget + slack)
 
     # Measuring.

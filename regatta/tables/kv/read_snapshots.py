@@ -161,7 +161,7 @@ class Snapshots:
             self._admit(reading)
             return
         loop = asyncio.get_running_loop()
-        self._make_room_in_queue(reading.client)
+        self._make_space_in_queue(reading.client)
         reading.waiter = loop.create_future()
         self._waiting.setdefault(reading.client, {})[reading] = None
         self._waiting_count += 1
@@ -245,7 +245,7 @@ class Snapshots:
         if reading.waiter is not None and not reading.waiter.done():
             reading.waiter.set_exception(ResourceExhausted(why, reason=reason))
 
-    def _make_room_in_queue(self, client: Hashable) -> None:
+    def _make_space_in_queue(self, client: Hashable) -> None:
         """If the queue is full, reject the newest read of the client with the most queued reads."""
         if self._waiting_count < limits.snapshot_waiters_max:
             return

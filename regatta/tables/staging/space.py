@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager
 from typing import NamedTuple
 
 from regatta.base import limits
-from regatta.cluster.replica.admission import no_room_for_copy
+from regatta.cluster.replica.admission import no_space_for_copy
 from regatta.storage import TableState
 from regatta.storage._read_snapshot import RestoreState
 from regatta.storage._state_machine import step_key_bytes
@@ -49,7 +49,7 @@ def setting_aside(
     engine: Engine, purpose: Purpose, need: SpaceNeed
 ) -> AbstractContextManager[None]:
     """Keep this node's space for the next steps. Raises ResourceExhausted unless all fits."""
-    kept_bytes = engine.history.room_to_keep(is_all_needed=POLICIES[purpose].reads_history)
+    kept_bytes = engine.history.bytes_to_keep(is_all_needed=POLICIES[purpose].reads_history)
     return engine.setting_aside(need.next_bytes, need.total_bytes and need.total_bytes + kept_bytes)
 
 
@@ -57,6 +57,6 @@ async def check_other_nodes(engine: Engine, need: SpaceNeed) -> None:
     """Raise ResourceExhausted if another node has no space for a copy: it cannot reject one."""
     if need.total_bytes < checked_bytes_min:
         return
-    for node, room_bytes in (await engine.peers.room_of_others()).items():
-        if room_bytes < need.total_bytes:
-            raise no_room_for_copy(need.total_bytes - room_bytes, f"the disk of node {node}")
+    for node, spare_bytes in (await engine.peers.spare_bytes_of_others()).items():
+        if spare_bytes < need.total_bytes:
+            raise no_space_for_copy(need.total_bytes - spare_bytes, f"the disk of node {node}")

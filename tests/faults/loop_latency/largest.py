@@ -162,13 +162,13 @@ def kinds() -> Iterator[Kind]:
     yield json_kind("Range of a large value", "/v1/kv/range", json_of(table=b"big", key=b"k"))
     page = json_of(table=TABLE, key=b"\0", range_end=b"\0")
     yield json_kind("Range, a page of small records", "/v1/kv/range", page)
-    room = limits.rest_body_bytes_max - len(page) - 20
-    yield json_kind("Range, 8 MiB of spaces", "/v1/kv/range", b" " * room + page)
-    text = page[:-1] + b', "x": "' + b"a" * room + b'"}'
+    free_bytes = limits.rest_body_bytes_max - len(page) - 20
+    yield json_kind("Range, 8 MiB of spaces", "/v1/kv/range", b" " * free_bytes + page)
+    text = page[:-1] + b', "x": "' + b"a" * free_bytes + b'"}'
     yield json_kind("Range, 8 MiB of text", "/v1/kv/range", text)
     wide = page[:-1] + b', "x": [' + b"[]," * (limits.json_values_max // 2 - 20) + b"[]]}"
     yield json_kind("Range, 10,000 values", "/v1/kv/range", wide)
-    wide = b'{"x": [' + b"[]," * (room // 3) + b"[]]}"
+    wide = b'{"x": [' + b"[]," * (free_bytes // 3) + b"[]]}"
     yield json_kind("Range, 2,700,000 values, rejected", "/v1/kv/range", wide, 400)
     taken = json_of(table=TABLE, key=key(0), range_end=key(90_000), prev_kv=True)
     yield json_kind("DeleteRange with prev_kv", "/v1/kv/deleterange", taken)

@@ -40,7 +40,7 @@ PRELOADED = (
 # These keep the files small and the waits short, and allow the tiny values of the flags.
 BASE_LIMITS = {
     "journal_bytes": 1,
-    "file_room_bytes": 4096,
+    "file_reserve_ahead_bytes": 4096,
     "history_bytes_min": 1,
     "leftovers_interval_s": 10.0,
     "restore_idle_s_max": 15.0,

@@ -18,7 +18,7 @@ MARKUP = "<img src=x onerror=alert(1)>"
 
 
 @pytest.mark.parametrize("width", WIDTHS)
-def test_full_table_needs_attention_until_it_has_room(
+def test_full_table_needs_attention_until_it_has_space(
     browser: Browser, stopped_daemon: Daemon, axe: str, width: str
 ) -> None:
     stopped_daemon.start()

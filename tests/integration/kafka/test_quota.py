@@ -47,7 +47,7 @@ def at_quota(tmp_path, settings, key_count, scene, value=b"1"):
 
 
 @pytest.mark.parametrize("settings", [RAW, JSON], ids=["raw", "json"])
-def test_later_deletes_make_room(tmp_path, settings):
+def test_later_deletes_make_space(tmp_path, settings):
     async def scene(engine, cluster, consumer):
         cluster.produce(TOPIC, puts([10, 11]))
         await blocked(consumer, "space")
@@ -97,7 +97,7 @@ def test_table_reaches_any_state_that_fits(tmp_path, monkeypatch, nearest_bytes)
     at_quota(tmp_path, RAW, 100, scene)
 
 
-def test_key_that_is_deleted_and_written_again_needs_room_only_then(tmp_path):
+def test_key_that_is_deleted_and_written_again_needs_space_only_then(tmp_path):
     async def scene(engine, cluster, consumer):
         cluster.produce(
             TOPIC, [*puts([10]), *puts([0], b"2") * 1_500, *deletes([10, 1]), *puts([10], b"3")]

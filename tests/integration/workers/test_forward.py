@@ -183,13 +183,13 @@ def test_forwarded_invalid_request_gets_same_error_as_direct_one(one: Node) -> N
 def test_client_may_forward_at_most_as_many_calls_as_remain_free(tmp_path: Path) -> None:
     forwarder = CallForwarder(tmp_path / "socket", set())
     mine = 0
-    while forwarder.has_room(mine):
+    while forwarder.has_space(mine):
         mine += 1
         forwarder.count += 1
     assert mine == limits.relayed_calls_max // 2
     for others in range(1, 10):
         taken = 0
-        while forwarder.has_room(taken):
+        while forwarder.has_space(taken):
             taken += 1
             forwarder.count += 1
         assert taken > 0, others

@@ -28,9 +28,10 @@ cdef class Scripted(BatchWriter):
     cdef size_t in_transaction
     cdef readonly uint64_t tries
 
-    def add(self, uint64_t group, uint64_t index, int64_t code=0, uint32_t room=0, int busy_us=0):
-        """Add an item that fails with *code* if it is not among the first *room* of its batch."""
-        self.enqueue(room, <uint32_t>busy_us, group, index, <uint64_t>code, NULL, 0)
+    def add(self, uint64_t group, uint64_t index, int64_t code=0, uint32_t capacity=0,
+            int busy_us=0):
+        """Add an item that fails with *code* if it is not among the first *capacity* of its batch."""
+        self.enqueue(capacity, <uint32_t>busy_us, group, index, <uint64_t>code, NULL, 0)
 
     def order(self):
         """Return (group, index, rejected) for each committed item, in commit order."""

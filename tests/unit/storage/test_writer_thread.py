@@ -43,7 +43,7 @@ def of_group(order: list[tuple[int, int, bool]], wanted: int) -> list[tuple[int,
 @pytest.mark.long
 def test_oversized_batch_is_split(writer: Any) -> None:
     for index in range(1, 1001):
-        writer.add(1, index, TXN_FULL if index % 100 == 0 else 0, room=60)
+        writer.add(1, index, TXN_FULL if index % 100 == 0 else 0, capacity=60)
     assert of_group(finish(writer), 1) == [(index, False) for index in range(1, 1001)]
 
 

@@ -24,7 +24,7 @@ cdef enum:
     ZSTD_BLOCKS_MAX = 16384
     ZSTD_WINDOW_BYTES_MAX = 8 << 20
     UNFRAMED_COSTLY = 100       # a result in addition to those of snappy_unframe
-    ROOM_KEPT_BYTES = 256 << 10
+    SCRATCH_KEPT_BYTES = 256 << 10
     GZIP_WINDOW_BITS = 31       # in zlib: gzip with the largest window
     LEVEL = 1                   # the fastest level of gzip and zstd
     # A dozen bytes of gzip or zstd can be a block with its own tables, which takes microseconds.
@@ -43,7 +43,7 @@ cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
 
 # The output buffer for zstd, whose size is the only way to limit the output. Allocated on first
 # use.
-cdef object zstd_room = None
+cdef object zstd_scratch = None
 
 
 cdef Coding coding_of(const uint8_t *name, size_t size) noexcept nogil:
@@ -137,8 +137,8 @@ cdef int gunzip(object data, size_t bytes_max, Buffer *target, size_t *full_size
 
 
 cdef int unzstd(object data, size_t bytes_max, Buffer *target, size_t *full_size) except -1:
-    cdef object found = room_for(bytes_max)
-    cdef const uint8_t[::1] room
+    cdef object found = scratch_for(bytes_max)
+    cdef const uint8_t[::1] scratch
     try:
         full_size[0] = cramjam.zstd.decompress_into(data, found)
     except cramjam.DecompressionError as error:
@@ -147,20 +147,20 @@ cdef int unzstd(object data, size_t bytes_max, Buffer *target, size_t *full_size
         full_size[0] = bytes_max + 1
     if full_size[0] > bytes_max:
         return UNFRAMED_TOO_LARGE
-    room = found
-    if buffer_append(target, &room[0], full_size[0]) < 0:
+    scratch = found
+    if buffer_append(target, &scratch[0], full_size[0]) < 0:
         raise MemoryError
     return UNFRAMED
 
 
-cdef object room_for(size_t bytes_max):
+cdef object scratch_for(size_t bytes_max):
     """Return a buffer of *bytes_max* + 1 bytes; small buffers are shared."""
-    global zstd_room
-    if bytes_max > ROOM_KEPT_BYTES:
+    global zstd_scratch
+    if bytes_max > SCRATCH_KEPT_BYTES:
         return bytearray(bytes_max + 1)
-    if zstd_room is None:
-        zstd_room = memoryview(bytearray(ROOM_KEPT_BYTES + 1))
-    return zstd_room[:bytes_max + 1]
+    if zstd_scratch is None:
+        zstd_scratch = memoryview(bytearray(SCRATCH_KEPT_BYTES + 1))
+    return zstd_scratch[:bytes_max + 1]
 
 
 cdef bint zstd_is_costly(const uint8_t *data, size_t size) noexcept nogil:

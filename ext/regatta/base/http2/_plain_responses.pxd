@@ -70,7 +70,7 @@ cdef inline int write_plain_response(Buffer *output, PlainIndexes *indexes, nght
     return 0
 
 
-cdef inline Py_ssize_t encode_header(nghttp2_session *h2, uint8_t *at, size_t room,
+cdef inline Py_ssize_t encode_header(nghttp2_session *h2, uint8_t *at, size_t capacity,
                                      const nghttp2_nv *header, uint8_t *index) noexcept nogil:
     """Encode one header, and update its index. Returns its size, or a negative number."""
     cdef const nghttp2_nv *entry
@@ -87,7 +87,7 @@ cdef inline Py_ssize_t encode_header(nghttp2_session *h2, uint8_t *at, size_t ro
             and memcmp(entry.value, header.value, header.valuelen) == 0):
         at[0] = INDEXED | index[0]
         return 1
-    size = deflate(h2, at, room, header, 1)
+    size = deflate(h2, at, capacity, header, 1)
     index[0] = at[0] - INDEXED if size == 1 and at[0] > INDEXED else 0
     return size
 

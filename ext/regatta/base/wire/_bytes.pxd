@@ -13,7 +13,7 @@ cdef inline bytes bytes_of(const Buffer *buffer):
     if buffer.size <= HELD_COPY_BYTES_MAX:
         return PyBytes_FromStringAndSize(<const char *>buffer.data, buffer.size)
     cdef bytes made = PyBytes_FromStringAndSize(NULL, buffer.size)
-    cdef char *room = PyBytes_AS_STRING(made)
+    cdef char *scratch = PyBytes_AS_STRING(made)
     with nogil:
-        memcpy(room, buffer.data, buffer.size)
+        memcpy(scratch, buffer.data, buffer.size)
     return made

@@ -29,7 +29,7 @@ cdef class Link:
     cdef set _logged
     cdef object _task
 
-    @cython.locals(is_urgent=bint, has_room=bint, encoded=bytes)
+    @cython.locals(is_urgent=bint, has_space=bint, encoded=bytes)
     cpdef send(self, group, _Message message)
 
     @cython.locals(parts=list, size=Py_ssize_t)

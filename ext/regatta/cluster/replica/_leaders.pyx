@@ -85,8 +85,8 @@ cdef class Leaders:
         """
         cdef size_t capacity = 1
         cdef size_t i
-        cdef size_t room = memory.shape[0] * sizeof(uint64_t) - sizeof(Page)
-        while 2 * capacity * sizeof(Leader) <= room:
+        cdef size_t free_bytes = memory.shape[0] * sizeof(uint64_t) - sizeof(Page)
+        while 2 * capacity * sizeof(Leader) <= free_bytes:
             capacity *= 2
         self.memory, self.page = memory.base, <Page *>&memory[0]
         self.page.capacity = capacity

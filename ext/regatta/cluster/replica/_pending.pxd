@@ -9,14 +9,14 @@ cpdef enum Deadline:            # returned by PendingWrite.check_deadline
 cpdef enum Taken:               # returned by Backlog.take
     TAKEN = 0
     BUSY = 1                    # too many writes are pending
-    NO_ROOM = 2                 # the disk is full
+    NO_SPACE = 2                # the disk is full
 
 cdef class Backlog:
     cdef public bint is_open
     cdef public int64_t count
     cdef public int64_t bytes
     cdef public int64_t work_us
-    cdef public object reserve_room         # reserves disk space; None if nothing is written
+    cdef public object reserve_space        # reserves disk space; None if nothing is written
     cdef int64_t bytes_max, work_us_max     # for all groups together
     # Commands that still fit into the reserved space: [0] deletes, [1] writes that add data.
     cdef int[2] reserved_commands

@@ -34,16 +34,16 @@ cdef class Backlog:
         if in_advance and command_bytes <= 2 * RESERVED_COMMAND_BYTES:
             if not self.reserve_in_advance(adds_data) or (
                     command_bytes > RESERVED_COMMAND_BYTES and not self.reserve_in_advance(adds_data)):
-                return NO_ROOM
-        elif not self.reserve_room(command_bytes, count, adds_data):
-            return NO_ROOM
+                return NO_SPACE
+        elif not self.reserve_space(command_bytes, count, adds_data):
+            return NO_SPACE
         self.add(count, command_bytes, work_us)
         share.add(count, command_bytes, work_us)
         return TAKEN
 
     cdef bint reserve_in_advance(self, bint adds_data) except -1:
         if self.reserved_commands[adds_data] == 0:
-            if not self.reserve_room(
+            if not self.reserve_space(
                     RESERVED_COMMANDS * RESERVED_COMMAND_BYTES, RESERVED_COMMANDS, adds_data):
                 return False
             self.reserved_commands[adds_data] = RESERVED_COMMANDS

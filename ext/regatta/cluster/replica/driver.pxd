@@ -37,7 +37,7 @@ cdef class Driver:
     cdef double _log_seen_s
     cdef bint _log_is_slow
     cdef double _full_s
-    cdef double _room_seen_s
+    cdef double _space_seen_s
     cdef object _on_failure
     cdef object _crash_report
     cdef object _loop

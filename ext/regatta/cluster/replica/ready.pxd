@@ -96,7 +96,8 @@ cdef class ReadyHandler:
     @cython.locals(begin=Py_ssize_t, position=Py_ssize_t, entry=_Entry)
     cdef void _queue_entries(self, Replica replica, list entries) except *
 
-    @cython.locals(left=Py_ssize_t, room=Py_ssize_t, begin=Py_ssize_t, work=ApplyTask, results=list)
+    @cython.locals(left=Py_ssize_t, missing_count=Py_ssize_t, begin=Py_ssize_t, work=ApplyTask,
+                   results=list)
     cdef bint _take_applied(self) except -1
 
     @cython.locals(first=Py_ssize_t)

@@ -149,7 +149,7 @@ cdef inline uint8_t *previous_write(uint8_t *at, const Selection *selection,
     if not (selection.prev_kv and previous.exists):
         return at
     at = head_write(at, PREVIOUS_FIELD, previous_pair_size(selection, previous))
-    at = bytes_write(at, 1, previous.room + TABLE_ID_SIZE, previous.key.mv_size - TABLE_ID_SIZE)
+    at = bytes_write(at, 1, previous.scratch + TABLE_ID_SIZE, previous.key.mv_size - TABLE_ID_SIZE)
     memcpy(at, previous.record.tail.data, tail_size(selection, previous))
     return at + tail_size(selection, previous)
 
@@ -477,16 +477,16 @@ cdef inline int _load_previous(Encoding *encoding, Slice key, uint64_t revision,
 
 cdef int _list_deleted(Encoding *encoding, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
     """Add a delete for each key of a range. After LISTING_PAUSED, the next call continues here."""
-    cdef uint8_t[USER_KEY_MAX + 1] room
+    cdef uint8_t[USER_KEY_MAX + 1] scratch
     cdef Place *place = encoding.place
     cdef DeletedKeys keys
     cdef int code = _enter_revision(encoding, revision)
     cdef uint64_t first_count = encoding.change_count
     cdef bint was_listed = place.revision == revision and place.first_count > first_count
     if range_end.size == 0:     # the watcher selects a single key
-        memcpy(room, key.data, key.size)
-        room[key.size] = 0
-        range_end = Slice(&room[0], key.size + 1)
+        memcpy(scratch, key.data, key.size)
+        scratch[key.size] = 0
+        range_end = Slice(&scratch[0], key.size + 1)
     if place.revision == revision and place.first_count == first_count:
         key, encoding.change_count = Slice(&place.key[0], place.key_size), place.count
     keys.cursor = NULL

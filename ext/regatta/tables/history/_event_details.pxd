@@ -28,7 +28,7 @@ cdef struct Previous:           # a key as it was before a revision
     bint exists
     MDB_val key
     Record record
-    uint8_t[STORED_KEY_MAX] room
+    uint8_t[STORED_KEY_MAX] scratch
 
 cdef struct DeletedKeys:        # iterates over the keys that a range delete has removed
     MDB_cursor *cursor

@@ -40,13 +40,13 @@ cdef int details_of_put(Details *details, const Pair *pair, uint64_t revision, b
 
 cdef int _guess_note(Details *details, Slice key, uint64_t revision, PutNote *note) noexcept nogil:
     """Derive the note of a put that an older version has applied from the key's current record."""
-    cdef uint8_t[STORED_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] scratch
     cdef MDB_val stored, value
     cdef Record record
     cdef int code = _need_group(details)
     note[0] = PutNote(revision, 0, 0, 0, 0)
     if code == 0:
-        stored_key(room, details.group.table.id, key, &stored)
+        stored_key(scratch, details.group.table.id, key, &stored)
         code = get(details.txn, details.data, &stored, &value)
     if code == 0 and record_parse(&value, &record) == 0 and record.create_revision <= revision:
         note.create_revision = record.create_revision
@@ -91,7 +91,7 @@ cdef int previous_load(Details *details, Slice key, uint64_t revision, Previous 
     previous.exists = False
     if code != 0:
         return code
-    stored_key(previous.room, table, key, &previous.key)
+    stored_key(previous.scratch, table, key, &previous.key)
     code = undo_load(details.txn, details.history, table, revision, key, &undo)
     if code == MDB_NOTFOUND and is_last:
         code = get(details.txn, details.data, &previous.key, &undo.old)
@@ -124,14 +124,14 @@ cdef int deleted_keys_next(DeletedKeys *keys, Slice *key) noexcept nogil:
 
 
 cdef int _move(DeletedKeys *keys, MDB_val *stored, MDB_val *value, Slice *key) noexcept nogil:
-    cdef uint8_t[UNDO_KEY_MAX] room
+    cdef uint8_t[UNDO_KEY_MAX] scratch
     cdef uint64_t revision
     cdef Slice end = keys.range_end
     cdef bint is_first = keys.start.data != NULL
     if is_first and keys.is_emptied:
-        stored_key(room, keys.table, keys.start, stored)
+        stored_key(scratch, keys.table, keys.start, stored)
     elif is_first:
-        undo_key(room, keys.table, keys.revision, keys.start, stored)
+        undo_key(scratch, keys.table, keys.revision, keys.start, stored)
     keys.start.data = NULL
     cdef int code = cursor_get(keys.cursor, stored, value, MDB_SET_RANGE if is_first else MDB_NEXT)
     if code != 0:

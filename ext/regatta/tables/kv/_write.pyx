@@ -22,7 +22,7 @@ from regatta.base.wire._status cimport status_code
 from regatta.base.wire._writer cimport message_begin, message_end
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
-from regatta.cluster.replica._pending cimport OVER, WAITS, BUSY, NO_ROOM, Backlog, PendingWrite
+from regatta.cluster.replica._pending cimport OVER, WAITS, BUSY, NO_SPACE, Backlog, PendingWrite
 from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
 from regatta.tables.kv._permissions cimport READ, WRITE, Access, Permissions
 from regatta.tables.kv._work cimport WORK_SINGLE_US, txn_work_us
@@ -350,7 +350,7 @@ cdef class WriteHandler(NativeHandler):
             calls.begin_pending()
             calls.end_pending(UNAVAILABLE, 0)
             return RESPONDED
-        if taken == NO_ROOM:
+        if taken == NO_SPACE:
             return FALLBACK     # the router returns the error, and logs it
         kept = SessionWrite.__new__(SessionWrite)
         kept.command, kept.handler, kept.group = command, self, group.id

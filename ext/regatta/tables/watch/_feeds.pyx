@@ -67,17 +67,17 @@ cdef Feed *feeds_add(Feeds *feeds, const Selection *selection, uint32_t hash,
                      bint is_prefix) noexcept nogil:
     cdef size_t key_size = selection.key.size, end_size = selection.range_end.size
     cdef Feed *feed
-    cdef uint8_t *room
+    cdef uint8_t *scratch
     if feeds.count >= feeds.bucket_count and feeds_grow(feeds) < 0:
         return NULL
     feed = <Feed *>calloc(1, sizeof(Feed) + key_size + end_size)
     if feed == NULL:
         return NULL
-    room = <uint8_t *>feed + sizeof(Feed)
-    memcpy(room, selection.key.data, key_size)
-    memcpy(room + key_size, selection.range_end.data, end_size)
+    scratch = <uint8_t *>feed + sizeof(Feed)
+    memcpy(scratch, selection.key.data, key_size)
+    memcpy(scratch + key_size, selection.range_end.data, end_size)
     feed.selection = selection[0]
-    feed.selection.key.data, feed.selection.range_end.data = room, room + key_size
+    feed.selection.key.data, feed.selection.range_end.data = scratch, scratch + key_size
     feed.hash, feed.is_prefix = hash, is_prefix
     link_init(&feed.ranges, feed)
     link_init(&feed.open, feed)

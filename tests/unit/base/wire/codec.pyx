@@ -32,10 +32,10 @@ def read_varint(bytes data):
 
 
 def write_one_varint(uint64_t value):
-    cdef uint8_t[10] room
-    size = varint_write(room, value) - room
+    cdef uint8_t[10] scratch
+    size = varint_write(scratch, value) - scratch
     assert size == varint_size(value)
-    return room[:size]
+    return scratch[:size]
 
 
 def fields(bytes data):

@@ -352,11 +352,11 @@ def test_no_log_sweep_starts_while_previous_is_pending(
             # The first checkpoint is not delayed.
             await wait_until_async(lambda: driver.storage.checkpointer.durable)
             await write(engine, put(b"second"))
-            driver.admission.room.log.short = True
+            driver.admission.disk_reserve.log.short = True
             waiting = driver.handler.compactor._compacting
-            driver._make_room()
+            driver._make_space()
             swept = len(waiting)
-            driver._make_room()
+            driver._make_space()
             assert len(waiting) == swept > 0
 
     asyncio.run(run())

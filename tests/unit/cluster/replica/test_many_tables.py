@@ -187,7 +187,7 @@ def test_log_sweep_compacts_in_batches(tmp_path: Path, monkeypatch: pytest.Monke
         await asyncio.gather(*[propose(engine, group, put(b"key")) for group in groups])
         sweeps = Slices(monkeypatch, driver_class._sweep, Compactor.compact)
         monkeypatch.setattr(DiskReserve, "reserve", lambda *sizes, adds_data=True: False)
-        driver.admission.room.log.short = True
+        driver.admission.disk_reserve.log.short = True
         for _ in range(5):  # several rejected writes trigger only one sweep
             with pytest.raises(ResourceExhausted):
                 propose(engine, groups[0], put(b"more"))

@@ -68,10 +68,10 @@ def test_time_with_full_disk_does_not_count_as_log_stall(
             with monkeypatch.context() as full:
                 full.setattr(admission, "full_bytes", 1 << 62)
                 await asyncio.sleep(3 * SILENCE_S)
-                driver._check_log(room_s := clock.monotonic())
-            driver._check_log(room_s + 0.9 * SILENCE_S)
+                driver._check_log(space_s := clock.monotonic())
+            driver._check_log(space_s + 0.9 * SILENCE_S)
             assert not nodes.failures
-            driver._check_log(room_s + 1.1 * SILENCE_S)
+            driver._check_log(space_s + 1.1 * SILENCE_S)
             assert "the log disk has not responded" in nodes.failures[0]
         await nodes.close()
 

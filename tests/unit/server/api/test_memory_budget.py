@@ -38,8 +38,8 @@ async def settle() -> None:
 class Makers:
     """Calls that each reserve memory for a response, and hold it until they are released."""
 
-    def __init__(self, room: MemoryBudget) -> None:
-        self.room = room
+    def __init__(self, budget: MemoryBudget) -> None:
+        self.budget = budget
         self.inside: list[str] = []
         self.release = {}
         self.tasks = {}
@@ -50,7 +50,7 @@ class Makers:
         self.tasks[name] = asyncio.create_task(make)
 
     async def _make(self, name, response_bytes, output, request_bytes) -> None:
-        async with self.room.reserve(response_bytes, request_bytes, output):
+        async with self.budget.reserve(response_bytes, request_bytes, output):
             self.inside.append(name)
             await self.release[name].wait()
             self.inside.remove(name)
