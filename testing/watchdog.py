@@ -23,13 +23,13 @@ FRAMES_OF_PYTEST = re.compile(
     r'^  File "(<string>|.*/(_pytest|pluggy|xdist|execnet)/.*)", line .*\n', re.MULTILINE
 )
 SETTINGS = pytest.StashKey[Any]()
-TOLD = pytest.StashKey[list[dict[str, Any]]]()
+REPORTED = pytest.StashKey[list[dict[str, Any]]]()
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
     """Make a pytest-xdist worker write its stack traces to a file if it dies."""
-    if told := getattr(session.config, "workerinput", None):
-        time_limit.write_trace_to(trace_path(told).open("w"))
+    if reported := getattr(session.config, "workerinput", None):
+        time_limit.write_trace_to(trace_path(reported).open("w"))
         keep_pipe_from_forks(session.config)
 
 
@@ -45,20 +45,20 @@ def keep_pipe_from_forks(config: pytest.Config) -> None:
 
 def pytest_unconfigure(config: pytest.Config) -> None:
     """Remove the trace file of a worker that exits normally."""
-    if told := getattr(config, "workerinput", None):
-        trace_path(told).unlink(missing_ok=True)
+    if reported := getattr(config, "workerinput", None):
+        trace_path(reported).unlink(missing_ok=True)
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: WorkerController) -> None:
     """Remember a new worker."""
-    node.config.stash.setdefault(TOLD, []).append(node.workerinput)
+    node.config.stash.setdefault(REPORTED, []).append(node.workerinput)
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
     """Print the traces of workers whose exit went unnoticed because a fork survived."""
-    for told in session.config.stash.get(TOLD, []):
-        if trace := take_trace(told):
+    for reported in session.config.stash.get(REPORTED, []):
+        if trace := take_trace(reported):
             print(f"\nENDED {summary(trace)}", flush=True)
 
 
@@ -131,14 +131,14 @@ def summary(trace: str) -> str:
     return f"{reason.strip() or 'killed'} {' < '.join(places)}".rstrip()
 
 
-def take_trace(told: dict[str, Any]) -> str:
+def take_trace(reported: dict[str, Any]) -> str:
     """Return and delete the trace of a dead worker, without pytest's own frames."""
-    path = trace_path(told)
+    path = trace_path(reported)
     trace = path.read_text(errors="replace") if path.exists() else ""
     path.unlink(missing_ok=True)
     return FRAMES_OF_PYTEST.sub("", trace)
 
 
-def trace_path(told: dict[str, Any]) -> Path:
-    """Return the trace file of the worker whose workerinput is *told*."""
-    return Path(tempfile.gettempdir()) / f"trace-{told['testrunuid']}-{told['workerid']}"
+def trace_path(reported: dict[str, Any]) -> Path:
+    """Return the trace file of the worker whose workerinput is *reported*."""
+    return Path(tempfile.gettempdir()) / f"trace-{reported['testrunuid']}-{reported['workerid']}"

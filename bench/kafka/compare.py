@@ -188,8 +188,8 @@ def print_shares(order: str, runs: dict[str, Runs]) -> None:
             continue
         goal_of, goal = GOALS.get(order, ("", 0.0))
         share = daemon.per_s / runs[contender].per_s
-        told = f" ({verdict(share >= goal)}: {goal:.0%})" if contender == goal_of else ""
-        print(f"  daemon / {contender} = {share:.0%}{told}")
+        reported = f" ({verdict(share >= goal)}: {goal:.0%})" if contender == goal_of else ""
+        print(f"  daemon / {contender} = {share:.0%}{reported}")
 
 
 # Reads.

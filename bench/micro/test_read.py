@@ -61,7 +61,7 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Environmen
     made.close()
 
 
-def tell(benchmark: BenchmarkFixture, what: str, digest: object, count: int) -> None:
+def report(benchmark: BenchmarkFixture, what: str, digest: object, count: int) -> None:
     """Print the best time per operation, and compare the digest with the expected one."""
     best_ns = benchmark.stats.stats.min / count * 1e9  # type: ignore[union-attr]
     benchmark.extra_info["ns"] = round(best_ns)
@@ -79,23 +79,23 @@ def random_keys(environment: Environment) -> tuple[int, list[bytes]]:
 
 def test_lmdb_get(benchmark: BenchmarkFixture, parts: ModuleType, environment: Environment) -> None:
     digest = benchmark(parts.read_pairs, environment, *random_keys(environment))
-    tell(benchmark, "LMDB get", digest, COUNT)
+    report(benchmark, "LMDB get", digest, COUNT)
 
 
 def test_lookup(benchmark: BenchmarkFixture, parts: ModuleType, environment: Environment) -> None:
     digest = benchmark(parts.look_up_pairs, BatchReader(environment), *random_keys(environment))
-    tell(benchmark, "lookup", digest, COUNT)
+    report(benchmark, "lookup", digest, COUNT)
 
 
 def test_record_encode(benchmark: BenchmarkFixture, parts: ModuleType) -> None:
     digest = benchmark(parts.encode_records, (KEY % 1).encode(), VALUE, COUNT)
-    tell(benchmark, "record encode", digest, COUNT)
+    report(benchmark, "record encode", digest, COUNT)
 
 
 def test_request_decode(benchmark: BenchmarkFixture, parts: ModuleType) -> None:
     request = RangeRequest(table=b"regatta", key=(KEY % 1).encode(), limit=7, linearizable=True)
     digest = benchmark(parts.decode_requests, request.SerializeToString(), COUNT)
-    tell(benchmark, "request decode", digest, COUNT)
+    report(benchmark, "request decode", digest, COUNT)
 
 
 @pytest.mark.parametrize(
@@ -118,7 +118,7 @@ def test_read_through_session(
         while output := session.output(1 << 20):
             responses.update(output)
     session.close()
-    tell(benchmark, what, responses.hexdigest()[:16], arguments.streams * arguments.batches)
+    report(benchmark, what, responses.hexdigest()[:16], arguments.streams * arguments.batches)
 
 
 def response_of_100() -> RangeResponse:
@@ -136,7 +136,7 @@ def test_snappy_compress(benchmark: BenchmarkFixture) -> None:
     packed = benchmark(compress, "snappy", message)
     assert packed is not None
     assert unframe(packed, len(message)) == message
-    tell(benchmark, "snappy out", hashlib.sha256(packed).hexdigest()[:16], 1)
+    report(benchmark, "snappy out", hashlib.sha256(packed).hexdigest()[:16], 1)
 
 
 def test_snappy_decompress(benchmark: BenchmarkFixture) -> None:
@@ -145,13 +145,13 @@ def test_snappy_decompress(benchmark: BenchmarkFixture) -> None:
     assert packed is not None
     found = benchmark(unframe, packed, len(message))
     assert found == message
-    tell(benchmark, "snappy in", hashlib.sha256(found).hexdigest()[:16], 1)
+    report(benchmark, "snappy in", hashlib.sha256(found).hexdigest()[:16], 1)
 
 
 def test_json_encode(benchmark: BenchmarkFixture) -> None:
     made = benchmark(json_codec.encode, response_of_100())
     assert len(json.loads(made)["kvs"]) == RESPONSE_PAIR_COUNT
-    tell(benchmark, "JSON out", hashlib.sha256(made).hexdigest()[:16], 1)
+    report(benchmark, "JSON out", hashlib.sha256(made).hexdigest()[:16], 1)
 
 
 def test_json_decode(benchmark: BenchmarkFixture) -> None:
@@ -164,4 +164,4 @@ def test_json_decode(benchmark: BenchmarkFixture) -> None:
 
     request = benchmark(decode)
     digest = hashlib.sha256(request.SerializeToString(deterministic=True)).hexdigest()[:16]
-    tell(benchmark, "JSON in", digest, 1)
+    report(benchmark, "JSON in", digest, 1)

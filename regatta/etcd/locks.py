@@ -213,15 +213,15 @@ class EtcdElection:
         self, request: LeaderRequest, caller: Caller
     ) -> AsyncGenerator[LeaderResponse]:
         """Yield the leader's key and value, and again whenever either changes."""
-        told = KeyValue()
+        reported = KeyValue()
         while True:
             found = await self._queues.first(request.name, caller)
             queue = queue_of(request.name)
             watched = WatchCreateRequest(key=queue.key, range_end=queue.range_end)
             if found.kvs:
                 watched = WatchCreateRequest(key=found.kvs[0].key)
-            if found.kvs and found.kvs[0] != told:
-                yield LeaderResponse(header=found.header, kv=(told := found.kvs[0]))
+            if found.kvs and found.kvs[0] != reported:
+                yield LeaderResponse(header=found.header, kv=(reported := found.kvs[0]))
             leader = watched.key if found.kvs else None
             changes = self._queues.events(watched, found.header.revision, caller)
             async with aclosing(changes) as events:
@@ -231,7 +231,7 @@ class EtcdElection:
                     if event.type == Event.DELETE:
                         break
                     response.header.revision = event.kv.mod_revision
-                    yield LeaderResponse(header=response.header, kv=(told := event.kv))
+                    yield LeaderResponse(header=response.header, kv=(reported := event.kv))
 
     async def resign(self, request: ResignRequest, caller: Caller) -> ResignResponse:
         """Give up the leadership, or the candidacy."""

@@ -102,7 +102,7 @@ class WatchStream:
             if self._behind and not duplex.is_full:
                 await self._catch_up(next(iter(self._behind.values())))
                 duplex.wake()
-            self._tell_progress()
+            self._report_progress()
             await duplex.wait()
 
     def close(self) -> None:
@@ -285,7 +285,7 @@ class WatchStream:
         changed = self._space.state().meta.key_space.changed
         if self._have_all_started(changed):
             self._asked_revision = self._asked_revision or changed
-            self._tell_progress()
+            self._report_progress()
 
     def _have_all_started(self, revision: int) -> bool:
         """Return whether there are watchers, and all of them get the events up to *revision*."""
@@ -301,7 +301,7 @@ class WatchStream:
         self._timer, self._is_notification_due = None, True
         self._duplex.wake()
 
-    def _tell_progress(self) -> None:
+    def _report_progress(self) -> None:
         """Send the progress that is due, unless events up to its revision are still to be sent."""
         duplex = self._duplex
         is_due = self._asked_revision and not self._behind

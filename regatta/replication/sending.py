@@ -152,17 +152,21 @@ class ChangeStream:
             with self._engine.snapshot() as snapshot:
                 for name in filter(self._listed.__contains__, some):
                     offer = self._offers.find(snapshot, name)
-                    told = response.tables.add(name=name, revision=offer.revision if offer else 0)
+                    reported = response.tables.add(
+                        name=name, revision=offer.revision if offer else 0
+                    )
                     if offer:
                         options = offer.table.meta.options
-                        told.history_retention_ms, told.quota_bytes, told.quota_keys = options
-                        told.oldest_revision = offers.oldest_revision(snapshot, name)
+                        reported.history_retention_ms, reported.quota_bytes, reported.quota_keys = (
+                            options
+                        )
+                        reported.oldest_revision = offers.oldest_revision(snapshot, name)
                     if is_doubtful := self._may_have_lost_writes(name, offer):
                         self._due[name] = None  # checks all such tables with each heartbeat
-                    self._add_shortfall(told, is_doubtful=is_doubtful)
+                    self._add_shortfall(reported, is_doubtful=is_doubtful)
                     if response.path and offer:
-                        told.promoted_revision = self._offers.promoted_revision(snapshot, offer)
-                        told.is_empty = not offer.table.key_count
+                        reported.promoted_revision = self._offers.promoted_revision(snapshot, offer)
+                        reported.is_empty = not offer.table.key_count
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
         self._add_points(response)
@@ -190,17 +194,17 @@ class ChangeStream:
         is_ahead = offer is not None and wanted is not None and wanted.is_ahead_of(offer)
         return is_ahead and not self._offers.is_origin(name)
 
-    def _add_shortfall(self, told: FollowResponse.Table, *, is_doubtful: bool) -> None:
-        shortfall = self._offers.shortfall(told.name)
+    def _add_shortfall(self, reported: FollowResponse.Table, *, is_doubtful: bool) -> None:
+        shortfall = self._offers.shortfall(reported.name)
         if is_doubtful:
             shortfall = shortfall._replace(as_of_s=UNKNOWN)
-        told.problem, told.delay_ms = shortfall.problem, round(shortfall.delay_s * 1000)
+        reported.problem, reported.delay_ms = shortfall.problem, round(shortfall.delay_s * 1000)
         if shortfall.as_of_s < math.inf:
-            told.as_of_ms = relative_ms(shortfall.as_of_s, self._begun_s)
+            reported.as_of_ms = relative_ms(shortfall.as_of_s, self._begun_s)
         if shortfall.as_of_s < math.inf or shortfall.problem:
-            self._shortfalls[told.name] = shortfall
+            self._shortfalls[reported.name] = shortfall
         else:
-            self._shortfalls.pop(told.name, None)
+            self._shortfalls.pop(reported.name, None)
 
     def _end_delays(self, time_ms: int) -> None:
         """Make the delayed tables due whose next write is old enough at the origin's *time_ms*."""

@@ -26,7 +26,7 @@ def start(limit_s: int, script: str) -> "subprocess.Popen[str]":
 
 
 @pytest.mark.parametrize(
-    ("script", "told"),
+    ("script", "expected"),
     [
         ("echo all; echo that; exit 3", "\nall\nthat\n"),
         (
@@ -36,10 +36,10 @@ def start(limit_s: int, script: str) -> "subprocess.Popen[str]":
         ("echo begun; sleep 600", " (timed out after 5 s)\nbegun\n"),
     ],
 )
-def test_last_lines_report_failure(script: str, told: str) -> None:
+def test_last_lines_report_failure(script: str, expected: str) -> None:
     process = start(5 if "sleep" in script else 600, script)
     output, errors = process.communicate(timeout=TIMEOUT_S)
-    assert errors == f"=== FAILED: bash -c {script}{told}"
+    assert errors == f"=== FAILED: bash -c {script}{expected}"
     assert output.endswith("\ncleaned up\n")
     assert process.returncode == 1
 

@@ -19,7 +19,7 @@ next_place_s = 0.25  # delay before also trying a name's next address, as RFC 83
 avoid_s = 60.0  # for this long, an address that has failed is tried last
 retry_s = 10.0  # delay before trying a link again after a fallback to gRPC
 # If several addresses fail, the error that comes first in this list is reported.
-TOLD = (TimeoutError, ConnectionRefusedError, PermissionError, FileNotFoundError)
+REPORTED_ERRORS = (TimeoutError, ConnectionRefusedError, PermissionError, FileNotFoundError)
 
 Place = tuple[int, Any]  # the family and the address of a socket
 
@@ -152,10 +152,10 @@ class Dialer:
         for error in errors:
             if isinstance(error, HandshakeError) or not isinstance(error, OSError):
                 return error
-        for told in TOLD:
+        for kind in REPORTED_ERRORS:
             for error in errors:
-                if isinstance(error, told):
-                    text = "timed out" if told is TimeoutError else str(error)
+                if isinstance(error, kind):
+                    text = "timed out" if kind is TimeoutError else str(error)
                     return no_connection(text, self.address.url, "")
         return ConnectionError(errors)
 

@@ -21,7 +21,7 @@ class Forked(Protocol):
 
 
 inherited: list[object] = []  # gRPC channels, kept because freeing them may hang in a child
-_told: weakref.WeakSet[Forked] = weakref.WeakSet()
+_holders: weakref.WeakSet[Forked] = weakref.WeakSet()
 _process_id = os.getpid()
 # Whether uWSGI has yet to fork its workers. It forks without Python's fork hooks, so a thread that
 # holds the GIL at that moment would block the worker forever.
@@ -29,9 +29,9 @@ is_preloading = False
 _after_preloading: list[Callable[[], object]] = []
 
 
-def tell(holder: Forked) -> None:
+def register(holder: Forked) -> None:
     """Register *holder*, so that its after_fork() is called in each child while it is alive."""
-    _told.add(holder)
+    _holders.add(holder)
 
 
 def after_preloading(job: Callable[[], object]) -> None:
@@ -39,11 +39,11 @@ def after_preloading(job: Callable[[], object]) -> None:
     _after_preloading.append(job)
 
 
-def _tell_all() -> None:
+def _notify_all() -> None:
     global _process_id
     if _process_id != os.getpid():
         _process_id = os.getpid()
-        for holder in list(_told):
+        for holder in list(_holders):
             holder.after_fork()
 
 
@@ -51,7 +51,7 @@ def _start_worker(other_hook: Callable[[], object] | None) -> None:
     """Run the post-fork jobs of a uWSGI worker. Without a master, the first one was not forked."""
     global is_preloading
     reinit_after_fork()
-    _tell_all()
+    _notify_all()
     is_preloading = False
     while _after_preloading:
         _after_preloading.pop(0)()
@@ -81,6 +81,6 @@ if hasattr(os, "register_at_fork"):
         after_in_parent=guards.release,
         after_in_child=guards.after_fork_in_child,
     )
-    os.register_at_fork(after_in_child=_tell_all)
+    os.register_at_fork(after_in_child=_notify_all)
 if hasattr(sys.modules.get("uwsgi"), "worker_id"):
     _hook_into_uwsgi(sys.modules["uwsgi"])

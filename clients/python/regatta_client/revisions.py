@@ -13,7 +13,7 @@ class Revisions:
         self._by_table: dict[bytes, int] = {}
         self._mirrors: list[Any] = []  # writes wait for these
         self._lock = Mutex()  # several threads may write at once
-        forks.tell(self)
+        forks.register(self)
 
     def after_fork(self) -> None:
         """Replace the lock, which a thread of the parent may have held."""

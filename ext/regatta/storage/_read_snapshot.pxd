@@ -16,6 +16,6 @@ cdef class ReadSnapshot:
 
 cdef object era_state(const Era *era)
 # Return whether an LMDB code, as the result of a read, means that a page is damaged.
-cdef bint tells_damage(int code) noexcept nogil
+cdef bint indicates_damage(int code) noexcept nogil
 # Raise the exception for an LMDB code, CATALOGUE_DAMAGED or TABLE_DAMAGED.
 cdef int check(int code) except -1

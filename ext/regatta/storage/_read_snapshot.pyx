@@ -540,7 +540,7 @@ cdef class RangeScan:
         return self.state != SCAN_PAUSED
 
 
-cdef bint tells_damage(int code) noexcept nogil:
+cdef bint indicates_damage(int code) noexcept nogil:
     # After a damaged page, all further calls in the same transaction fail.
     return code in (MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_BAD_TXN,
                     MDB_INCOMPATIBLE, MDB_INVALID)
@@ -556,7 +556,7 @@ cdef int check(int code) except -1:
     if code == DICTIONARY_DAMAGED:
         raise DataLoss("the table's compression dictionary is damaged: delete all its keys, or restore the node "
                        "from a backup")
-    if tells_damage(code):
+    if indicates_damage(code):
         raise DataLoss("a page of the database is damaged")
     if code == TABLE_DAMAGED:
         raise DataLoss("pages of this table are damaged: delete all its keys, or restore the node "

@@ -70,8 +70,8 @@ cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uin
                     Slice *last) noexcept nogil
 # Pass the changes of a log entry to *sink*. With *is_followed*, the entries carry their own
 # revisions.
-cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
-                    Slice marks, Slice deletions) noexcept nogil
+cdef int report_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
+                      Slice marks, Slice deletions) noexcept nogil
 # Return whether an entry with these marks may have written keys. Follower clusters receive all such
 # entries, so they find the same ones.
 cdef bint is_write(const Command *command, Slice marks) noexcept nogil

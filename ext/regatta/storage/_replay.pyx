@@ -87,8 +87,8 @@ cdef int replay_replicated(MDB_txn *txn, MDB_dbi data, Part *part, Slice message
     return _run_replicated(&run, message)
 
 
-cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
-                    Slice marks, Slice deletions) noexcept nogil:
+cdef int report_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
+                      Slice marks, Slice deletions) noexcept nogil:
     cdef Part part
     cdef int code = 0
     if kind == 0 and command.size > 0:
@@ -311,7 +311,7 @@ cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
     if not 1 <= key.size <= USER_KEY_MAX:
         return 0                # the state machine rejected it
     if run.part.sink != NULL:
-        return _tell_deleted(run, key, range_end)
+        return _report_deleted(run, key, range_end)
     cdef int code = _announce(run.part, key, range_end)
     if code != 0 or not _clip(run.part, key, range_end, &query):
         return code
@@ -421,7 +421,7 @@ cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noex
                        &touched)
 
 
-cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:
+cdef int _report_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:
     """Pass each deleted key to the sink, or the whole range if its keys were not recorded."""
     cdef Sink *sink = run.part.sink
     cdef Slice keys, alone

@@ -29,7 +29,7 @@ from regatta.storage._page_faults cimport (
     free_list_fault, key_compare, large_fault, large_page_of, meta_fault, meta_read, page_fault,
     page_node, page_nodes,
 )
-from regatta.storage._read_snapshot cimport tells_damage
+from regatta.storage._read_snapshot cimport indicates_damage
 from regatta.storage._record cimport (
     DEADLINE_KEY_MAX, TABLE_ID_SIZE, number_read, number_write, checksum_matches, key_size_is_right,
 )
@@ -147,7 +147,7 @@ cdef class Scrub:
         cdef int code
         with nogil:
             code = self._slice(slice_bytes)
-        if code == CATALOGUE_DAMAGED or tells_damage(code):
+        if code == CATALOGUE_DAMAGED or indicates_damage(code):
             self.failures += 1
             if self.failures > 1:
                 self._note(0, NO_CATALOGUE, 0, LAST_TABLE)

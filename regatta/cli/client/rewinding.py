@@ -213,7 +213,7 @@ def status_name(name: str) -> str:
 def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
     """Wait until the node has rewound the tables, or all. Raises StartError if it cannot do so."""
     names = set(map(status_name, tables)) or {one.name for one in client.replication().tables}
-    told: set[str] = set()
+    reported: set[str] = set()
     begun_s = connected_s = checked_s = clock.monotonic()
     while True:
         status, now_s = client.replication(), clock.monotonic()
@@ -230,11 +230,11 @@ def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
             cause = status.problem or f"table {printable(waiting[0].name)}: {waiting[0].waits_for}"
             problem = f"the rewind waits for the leader cluster: {cause}"
             raise StartError(problem, "It continues by itself: see `regatta replication status`.")
-        news = {f"{one.name}: {with_connection(one.waits_for)}" for one in waiting} - told
-        if now_s > begun_s + 2 and len(told) < 2 * len(names):
-            if not told:
+        news = {f"{one.name}: {with_connection(one.waits_for)}" for one in waiting} - reported
+        if now_s > begun_s + 2 and len(reported) < 2 * len(names):
+            if not reported:
                 print_notice("regatta: the rewind continues if you interrupt this command")
             for text in sorted(news):
                 print_notice(printable(f"regatta: waiting for table {text}"))
-            told |= news
+            reported |= news
         time.sleep(poll_s)

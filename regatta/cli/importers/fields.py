@@ -7,7 +7,7 @@ from regatta.cli.formats.json_lines import to_json
 from regatta.cli.importers._json_scanner import JsonScanner
 from regatta.cli.importers.json_text import Json
 from regatta.cli.importers.load_warnings import AS_JSON, Notes
-from regatta.cli.importers.stores import OWN_FIELDS, TELLING_FIELDS, StoreDetector, from_base64
+from regatta.cli.importers.stores import DISTINCTIVE_FIELDS, OWN_FIELDS, StoreDetector, from_base64
 from regatta.cli.importers.text_stream import Text
 from regatta.cli.importers.validation import (
     KEY,
@@ -105,14 +105,14 @@ class ObjectConverter:
             raise self._incomplete(fields, VALUE if key_name else KEY)
         ttl_name = name_in(fields, TTL)
         left_ms = 0 if ttl_name in ("", key_name, value_name) else time_left(fields[ttl_name])
-        self._tell_of_others(fields, {key_name, value_name, ttl_name or key_name}, store)
+        self._report_other_fields(fields, {key_name, value_name, ttl_name or key_name}, store)
         if not isinstance(fields[key_name], str):
             raise no_key(key_name, fields[key_name])
         key = self._part(fields[key_name], key_name, is_encoded=store == "etcd")
         if store == "consul" and "\ufffd".encode() in key:
             self._notes.count(REPLACED, self._json)
         value = self._part(fields[value_name], value_name, is_encoded=bool(store))
-        if not store and (self._wanted.form or TELLING_FIELDS.isdisjoint(fields)):
+        if not store and (self._wanted.form or DISTINCTIVE_FIELDS.isdisjoint(fields)):
             self._teach(fields, key_name, value_name, ttl_name)
         return key, value, left_ms
 
@@ -162,7 +162,7 @@ class ObjectConverter:
         others = {name.lower() for name in fields if name != key_name}
         return others <= OWN_FIELDS["etcd"] | {TTL, "deadline_ms"} or bool(others & REVISIONS)
 
-    def _tell_of_others(self, fields: Fields, used: set[str], store: str) -> None:
+    def _report_other_fields(self, fields: Fields, used: set[str], store: str) -> None:
         expected = OWN_FIELDS.get(store, REVISIONS)
         for name, found in fields.items():
             if name in used:

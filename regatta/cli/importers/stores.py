@@ -19,7 +19,7 @@ OWN_FIELDS = {
         *("session", "namespace", "partition"),
     },
 }
-TELLING_FIELDS = {"create_revision", "flags", "Flags"}  # those that resembled_by() requires
+DISTINCTIVE_FIELDS = {"create_revision", "flags", "Flags"}  # those that resembled_by() requires
 TITLES = {"etcd": "etcd", "consul": "Consul"}
 DECODED = {
     "etcd": "Detected etcd records: keys and values are decoded from base64. --format=json "

@@ -83,7 +83,7 @@ class ClusterTime:
         is_wrong = abs(missing_ms) > differs_ms_max + step_ms
         self._set(self._offset_ms + (0 if is_wrong else max(-step_ms, min(missing_ms, step_ms))))
 
-    def tell(self, others: Collection[int], *, leads: bool) -> int:
+    def time_to_report(self, others: Collection[int], *, leads: bool) -> int:
         """Return the time to send to *others*, or 0. *leads* means that they follow this node."""
         # A new leader may start from its wall clock only if a majority does not know the time.
         if leads and (
@@ -97,27 +97,27 @@ class ClusterTime:
         self._heard.add(node)
         if not time_ms:
             return
-        told_ms = time_ms - self.clock.steady_ms
+        reported_ms = time_ms - self.clock.steady_ms
         if not self.clock.is_set:
-            self._set(max(told_ms, self._offset_ms) if self._heard_count else told_ms)
+            self._set(max(reported_ms, self._offset_ms) if self._heard_count else reported_ms)
             self._heard_count += 1
             self.clock.is_set = self._heard_count >= first_messages
         elif leads:
-            self._follow(told_ms)
+            self._follow(reported_ms)
 
-    def _follow(self, told_ms: int) -> None:
+    def _follow(self, reported_ms: int) -> None:
         # Messages are delayed, so the latest time received is the best estimate. But allow for
         # this node's clock running faster than the leader's.
         now_ms = self.clock.steady_ms
         least_ms = self._offset_ms - (now_ms - self._set_ms) * rate_max
-        if told_ms < least_ms - late_ms_max:
+        if reported_ms < least_ms - late_ms_max:
             if self._doubted_ms is None:
                 self._doubted_ms = now_ms
             if now_ms - self._doubted_ms < doubt_ms_max:
                 return
-            least_ms = told_ms
+            least_ms = reported_ms
         self._doubted_ms = None
-        self._set(max(told_ms, least_ms))
+        self._set(max(reported_ms, least_ms))
 
     def _set(self, offset_ms: float) -> None:
         self._offset_ms, self._set_ms = offset_ms, self.clock.steady_ms

@@ -84,10 +84,10 @@ def check_members(members: ConfState, node: int, cluster: ClusterConfig) -> None
             f"Start all nodes with only node {node} in --raft.initial-members, then add the others "
             "with `regatta members add ID HOST:PORT`.",
         )
-    told = f"nodes {listed(cluster.nodes)}" if len(cluster.nodes) > 1 else "none"
+    stored_nodes = f"nodes {listed(cluster.nodes)}" if len(cluster.nodes) > 1 else "none"
     raise StartError(
         f"node {node} belongs to a cluster of nodes {listed(sorted(stored))}, but its flags list "
-        f"{told}",
+        f"{stored_nodes}",
         "Start the node with its original --raft.initial-members.",
     )
 

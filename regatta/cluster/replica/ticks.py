@@ -28,7 +28,7 @@ NODES = 0  # the group id of messages between nodes
 sleep = b"sleep"  # the context of a leader's last heartbeat
 keepalives_per_timeout = 5  # sent by each node in an election timeout
 elections_awaited = 3  # election timeouts without a leader before requests fail
-behind_told_max = 1000  # groups that one keepalive lists as not ready to lead
+behind_reported_max = 1000  # groups that one keepalive lists as not ready to lead
 given_up_at_once = 10  # groups handed over per tick by a node without a majority
 ticked_at_once = 64  # if more groups are awake, each gets several ticks at a time
 
@@ -158,8 +158,8 @@ class Ticker:
         received, size = self._transferred_bytes()
         own = self.conditions.own
         own.unheard[:] = [node for node in self.others if not self.is_reachable(node)]
-        own.behind[:] = [replica.id for replica in islice(self._behind(), behind_told_max)]
-        own.time_ms = self._time.tell(self.others, leads=self._time_leader == self._node)
+        own.behind[:] = [replica.id for replica in islice(self._behind(), behind_reported_max)]
+        own.time_ms = self._time.time_to_report(self.others, leads=self._time_leader == self._node)
         said = own.SerializeToString()
         for node in self.others:
             keepalive = Message(
@@ -240,7 +240,7 @@ class Ticker:
         self.noted_alive.add(node)
         if node in self._down:
             self._down.discard(node)
-            self._tell_leader(node)
+            self._notify_leader(node)
             self._ask_lost_leader(node)
 
     def transferred_bytes(self, node: int) -> tuple[int, int]:
@@ -313,7 +313,7 @@ class Ticker:
         """Tell a newly connected node, which may have restarted, which groups this node leads."""
         self._down.discard(node)
         self.note_alive(node)
-        self._tell_leader(node)
+        self._notify_leader(node)
         self._ask_lost_leader(node)
 
     def _ask_lost_leader(self, node: int) -> None:
@@ -332,7 +332,7 @@ class Ticker:
                 )
                 self._send(replica.id, awake)
 
-    def _tell_leader(self, node: int) -> None:
+    def _notify_leader(self, node: int) -> None:
         """Tell a node who leads the sleeping groups, and wake those in which it lacks entries."""
         for replica, leader in list(self._asleep.items()):
             if leader != self._node:

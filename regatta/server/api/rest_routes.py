@@ -52,7 +52,7 @@ def _check_parts(request: Any) -> None:
                 )
 
 
-def _tell_missing_key(request: Any, response: Any) -> None:
+def _report_missing_key(request: Any, response: Any) -> None:
     """Raise an error if a read of one key found nothing."""
     if not request.range_end and not response.count and not response.kvs:
         raise missing_key(response.revision)
@@ -88,7 +88,7 @@ class Route:
 
 # The routes that take a JSON object with POST.
 ROUTES = {
-    "/v1/kv/range": Route("/regatta.v1.KV/Range", complete=_tell_missing_key),
+    "/v1/kv/range": Route("/regatta.v1.KV/Range", complete=_report_missing_key),
     "/v1/kv/put": Route("/regatta.v1.KV/Put"),
     "/v1/kv/touch": Route("/regatta.v1.KV/Touch"),
     "/v1/kv/increment": Route("/regatta.v1.KV/Increment"),

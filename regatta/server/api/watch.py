@@ -62,20 +62,20 @@ class Watch:
         check(request)
         request.key, request.range_end = selected(request)
         if isinstance(context, ContinuedContext):
-            watch, told_s = await self._engine.watch(request), context.told_s
+            watch, reported_s = await self._engine.watch(request), context.reported_s
             watch.line, watch.is_running = context.line, True
         else:
             await self._catch_up(request, context)
             watch = await self._engine.watch(request)
             origin = self._engine.watches.origin_of(watch.replica)
             first, *rest = await watch.first()
-            told_s = clock.monotonic()  # not before the response's clock_ms
+            reported_s = clock.monotonic()  # not before the response's clock_ms
             if origin is not None:
                 first += WatchResponse(origin_lag_ms=lag_ms_since(origin[0])).SerializeToString()
             for response in first, *rest:
                 yield response
         table = self._engine.watches.of(watch.replica)
-        timer = ProgressTimer(watch, table.confirmer, request.progress_interval_ms, told_s)
+        timer = ProgressTimer(watch, table.confirmer, request.progress_interval_ms, reported_s)
         while True:
             found = await watch.next()
             for response in found:
@@ -86,7 +86,7 @@ class Watch:
                 await asyncio.sleep(0)
             elif context.call is None:
                 await table.sleep(watch, selected(request), timer)
-            elif self._hand_over(watch, request, context, timer.told_s):
+            elif self._hand_over(watch, request, context, timer.reported_s):
                 return
             else:
                 await asyncio.sleep(0)  # the node has newer data that it has not yet published
@@ -102,7 +102,7 @@ class Watch:
             await self._engine.tables.look_up(request.table, limits.learn_tables_s_max)
 
     def _hand_over(
-        self, watch: TableWatch, request: WatchRequest, context: Context, told_s: float
+        self, watch: TableWatch, request: WatchRequest, context: Context, reported_s: float
     ) -> bool:
         """Hand a caught-up watcher over to native code. Returns False if that is not possible."""
         assert context.call is not None
@@ -123,17 +123,17 @@ class Watch:
             every_key=request.every_key,
             interval_ms=request.progress_interval_ms,
             begun_ns=int(context.begun_s * 1e9),
-            told_ns=int(told_s * 1e9),
+            reported_ns=int(reported_s * 1e9),
         )
         if context.is_handed_over and request.progress_interval_ms:
-            table.tell_progress()
+            table.report_progress()
         return context.is_handed_over
 
 
 class ContinuedContext(Context):
     """The context of a watcher that native code has handed back."""
 
-    told_s: float  # when the last progress response was sent
+    reported_s: float  # when the last progress response was sent
     line: int | None  # as in TableWatch
 
 
@@ -148,13 +148,13 @@ class ContinuedWatch(GrpcExchange):
         request: WatchRequest,
         options: WatchOptions,
         begun_s: float,
-        told_s: float,
+        reported_s: float,
     ) -> None:
         super().__init__(connection, call, method)
         self._request_message = request
         headers = [(b"authorization", options.authorization)] if options.authorization else []
         self.context = context = ContinuedContext(headers, connection.peer, None, connection)
-        context.call, context.begun_s, context.told_s = call, begun_s, told_s
+        context.call, context.begun_s, context.reported_s = call, begun_s, reported_s
         context.line = options.line
 
     async def _request(self) -> tuple[Any, int, int]:
@@ -175,7 +175,7 @@ class WatchContinuer:
         selected: tuple[bytes, bytes],
         revision: int,
         begun_ns: int,
-        told_ns: int,
+        reported_ns: int,
     ) -> asyncio.Future[None] | None:
         """Continue a call after *revision*, and return its task."""
         assert isinstance(options, WatchOptions)
@@ -187,7 +187,7 @@ class WatchContinuer:
         request.since_revision = revision
         exchange = ContinuedWatch(
             *(connection, call, self._method, request, options),
-            *(begun_ns / 1e9, told_ns / 1e9),
+            *(begun_ns / 1e9, reported_ns / 1e9),
         )
         exchange.start()
         return getattr(exchange, "task", None)

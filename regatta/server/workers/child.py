@@ -40,7 +40,7 @@ class Child:
         )
         return cls(process, output)
 
-    def tell(self, data: bytes) -> None:
+    def send(self, data: bytes) -> None:
         """Write a small amount of data to its standard input, unless it has exited."""
         assert self._process.stdin is not None
         with suppress(OSError):

@@ -223,7 +223,7 @@ class WorkerSupervisor:
         )
         share.process = process
         try:
-            process.tell(config.encode())
+            process.send(config.encode())
             if self._stopping.is_set():
                 process.send_signal(signal.SIGTERM)
             first_line = process.output.readline()

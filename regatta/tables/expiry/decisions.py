@@ -76,19 +76,19 @@ class Table:
         if self.first_ms > now_ms - tolerance_ms:
             self.clean_ms = now_ms
 
-    def _leave_outage(self, now_ms: int, told_ms: int) -> None:
+    def _leave_outage(self, now_ms: int, reported_ms: int) -> None:
         """Drop the part of an outage that the leader has compensated for or did not experience.
 
-        The outage may have affected only this node. *told_ms* is reduced by the detection time,
+        The outage may have affected only this node. *reported_ms* is reduced by the detection time,
         because the leader may have lost its majority by then without noticing.
         """
-        outage, told_ms = self.uptime.outage, told_ms - detection_ms
+        outage, reported_ms = self.uptime.outage, reported_ms - detection_ms
         if outage is None:
             return
         if now_ms > outage.end_ms + settle_ms:
             self.uptime.make_up(outage)
-        elif outage.begin_ms < told_ms <= now_ms:
-            self.uptime.make_up(Outage(outage.begin_ms, min(told_ms, outage.end_ms)))
+        elif outage.begin_ms < reported_ms <= now_ms:
+            self.uptime.make_up(Outage(outage.begin_ms, min(reported_ms, outage.end_ms)))
 
 
 def made_up_ms(tables: Iterable[Table]) -> int:

@@ -194,9 +194,9 @@ class Expirer:
     def _cluster(self) -> ClusterView:
         others = self._driver.other_nodes
         reachable = {self._node, *filter(self._driver.is_reachable, others)}
-        time, told_ms = self._time, self._driver.conditions.made_up_ms if others else {}
+        time, reported_ms = self._time, self._driver.conditions.made_up_ms if others else {}
         return ClusterView(
-            self._node, reachable, 1 + len(others), time.ahead_ms, time.is_sure, told_ms
+            self._node, reachable, 1 + len(others), time.ahead_ms, time.is_sure, reported_ms
         )
 
     async def _do(self, table_log: TableLog, job: ExpiryJob) -> None:

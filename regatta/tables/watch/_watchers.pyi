@@ -53,7 +53,7 @@ class Watchers:
         keys_only: bool,
         interval_ms: int,
         begun_ns: int,
-        told_ns: int,
+        reported_ns: int,
         prev_kv: bool = False,
         every_key: bool = False,
     ) -> bool:
@@ -61,7 +61,7 @@ class Watchers:
 
         On success *call* has ended; returns False if the stream cannot be taken over. *options* is
         passed back by `take_ready`. *interval_ms* is the time between progress responses, or 0; the
-        last one was sent at *told_ns*.
+        last one was sent at *reported_ns*.
         """
     def add_sleeper(
         self, key: bytes, range_end: bytes, on_wake: Callable[[int, int], object]
@@ -88,5 +88,5 @@ class Watchers:
         """End the streams of all watchers with an error."""
     def progress_due_s(self) -> float | None:
         """Return the time until the next progress response, or None if no watcher wants any."""
-    def tell_progress(self, lag_ms: int, origin_lag_ms: int | None = None) -> None:
+    def report_progress(self, lag_ms: int, origin_lag_ms: int | None = None) -> None:
         """Send a progress response to each watcher that is due for one."""

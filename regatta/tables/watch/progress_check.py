@@ -89,17 +89,17 @@ class ProgressTimer:
     """Builds the progress responses of a watch running in Python, without delaying its changes."""
 
     def __init__(
-        self, watch: TableWatch, confirmer: ProgressConfirmer, interval_ms: int, told_s: float
+        self, watch: TableWatch, confirmer: ProgressConfirmer, interval_ms: int, reported_s: float
     ) -> None:
-        """*interval_ms* is 0 for no progress. *told_s* is when the lag was last sent."""
+        """*interval_ms* is 0 for no progress. *reported_s* is when the lag was last sent."""
         self._watch, self._confirmer = watch, confirmer
         self._interval_s = interval_ms / 1000 or math.inf
-        self.told_s = self._sent_s = told_s
+        self.reported_s = self._sent_s = reported_s
         self._asked: asyncio.Future[Confirmation] | None = None  # for the next response
 
     @property
     def _due_s(self) -> float:
-        return self.told_s + self._interval_s
+        return self.reported_s + self._interval_s
 
     async def wait(self, woken: asyncio.Future[None]) -> None:
         """Wait until *woken* is done, or `take` has something to do."""
@@ -122,7 +122,7 @@ class ProgressTimer:
         if self._asked.done() and self._asked.result().last_index <= index:
             confirmed, self._asked = self._asked.result(), None
             response = watch.progress(confirmed.lag_ms, confirmed.origin_lag_ms)
-            self.told_s = self._sent_s = clock.monotonic()  # not before the response's clock_ms
+            self.reported_s = self._sent_s = clock.monotonic()  # not before the response's clock_ms
             return response
         if watch.is_current or now_s < self._sent_s + self._interval_s:
             return None

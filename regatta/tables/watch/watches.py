@@ -30,7 +30,7 @@ class Continuer(Protocol):
         selected: tuple[bytes, bytes],
         revision: int,
         begun_ns: int,
-        told_ns: int,
+        reported_ns: int,
     ) -> asyncio.Future[None] | None:
         """Resume an RPC after *revision*; return its task, or None if the RPC has ended."""
 
@@ -54,7 +54,7 @@ class WaitingWatchers:
         self.native = Watchers(replica.id, data, self._work_soon, continuer.counts)
         self._continued_count = 0
         self._woken: deque[asyncio.Future[None]] = deque()  # sleepers that wait for their turn
-        self._telling: asyncio.Task[None] | None = None
+        self._reporting: asyncio.Task[None] | None = None
         self._joined = asyncio.Event()  # set for a new watcher, whose progress may be due earlier
         replica.listeners.append(self.native.take)
 
@@ -95,11 +95,11 @@ class WaitingWatchers:
         if self._woken:
             self._loop.call_soon(self._resume_sleepers)
 
-    def tell_progress(self) -> None:
+    def report_progress(self) -> None:
         """Start sending progress responses, for as long as any watcher wants them."""
         self._joined.set()
-        if self._telling is None:
-            self._telling = self._loop.create_task(self._tell())
+        if self._reporting is None:
+            self._reporting = self._loop.create_task(self._report())
 
     def _work_soon(self) -> None:
         self._loop.call_soon(self._work)
@@ -123,7 +123,7 @@ class WaitingWatchers:
         self._continued_count -= 1
         self._continue()
 
-    async def _tell(self) -> None:
+    async def _report(self) -> None:
         """Send progress responses: all writes acknowledged more than the lag ago have been sent."""
         while (due_s := self.native.progress_due_s()) is not None:
             if due_s > 0:
@@ -133,9 +133,9 @@ class WaitingWatchers:
                         await self._joined.wait()
                 continue
             confirmation = await asyncio.shield(self.confirmer.confirm(clock.monotonic()))
-            self.native.tell_progress(confirmation.lag_ms, confirmation.origin_lag_ms)
+            self.native.report_progress(confirmation.lag_ms, confirmation.origin_lag_ms)
             await asyncio.sleep(0)
-        self._telling = None
+        self._reporting = None
 
 
 class Watches:

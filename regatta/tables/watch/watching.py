@@ -51,7 +51,7 @@ class TableWatch:
     ) -> None:
         self.replica, self._data, self._log = replica, data, log
         self._request, self._start = request, position_of(request)
-        self.incarnation = self._told_incarnation = self._start.incarnation
+        self.incarnation = self._reported_incarnation = self._start.incarnation
         # Whether the client's position has been accepted, by this watch or one that it continues.
         self.is_running = False
         # The revision of which the client has only the first changes, and their number; or zeroes.
@@ -81,7 +81,7 @@ class TableWatch:
             if not self._request.state:
                 raise
             return [self._begin_state()]
-        if self.incarnation != self._told_incarnation:  # it has crossed a swap
+        if self.incarnation != self._reported_incarnation:  # it has crossed a swap
             if not found and self._last_key is None:
                 found = [self.progress(None)]
             if found:
@@ -178,7 +178,7 @@ class TableWatch:
 
     def _greeting(self) -> bytes:
         """Return the extra encoded fields of the first response of a call, a state or a line."""
-        self._told_incarnation = self.incarnation
+        self._reported_incarnation = self.incarnation
         greeting = WatchResponse(incarnation=self.incarnation, clock_ms=clock_ms())
         greeting.uses_history = self._request.prev_kv or self._request.every_key
         return greeting.SerializeToString()

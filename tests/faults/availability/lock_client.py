@@ -71,8 +71,8 @@ class Fighter:
         self._say("written" if done.succeeded else "refused", token, revision=done.revision)
 
     def _say(self, what: str, token: int, **more: object) -> None:
-        told = {"name": self._name, "what": what, "token": token, "at_s": time.monotonic()}
-        sys.stdout.write(json.dumps(told | more) + "\n")
+        reported = {"name": self._name, "what": what, "token": token, "at_s": time.monotonic()}
+        sys.stdout.write(json.dumps(reported | more) + "\n")
         sys.stdout.flush()
 
 

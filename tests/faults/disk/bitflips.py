@@ -34,13 +34,13 @@ class Fate(Enum):
     """The result of a bit flip."""
 
     REFUSED = "the node refuses to start"
-    TOLD = "a read returns DATA_LOSS"
+    REPORTED = "a read returns DATA_LOSS"
     HARMLESS = "all keys are intact"
     SILENT = "SILENT LOSS"
     CRASHED = "CRASH"
 
 
-FATES = {0: Fate.HARMLESS, 1: Fate.TOLD, SILENT: Fate.SILENT, REFUSED: Fate.REFUSED}
+FATES = {0: Fate.HARMLESS, 1: Fate.REPORTED, SILENT: Fate.SILENT, REFUSED: Fate.REFUSED}
 
 
 def commands() -> list[list[Command]]:

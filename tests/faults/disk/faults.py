@@ -86,9 +86,9 @@ class DiskDaemon(Daemon):
         assert self.end() == 1, self.stderr
         # Log lines are written by another thread, and may come before or after the error.
         lines = self.stderr[before:].splitlines()
-        told = [number for number, line in enumerate(lines) if line.startswith("regatta: ")]
-        assert len(told) == 1, self.stderr
-        return " | ".join(lines[told[0] : told[0] + 2])
+        reported = [number for number, line in enumerate(lines) if line.startswith("regatta: ")]
+        assert len(reported) == 1, self.stderr
+        return " | ".join(lines[reported[0] : reported[0] + 2])
 
     def logged(self, text: str) -> str:
         """Return the message of the last log line that contains *text*."""
@@ -128,21 +128,21 @@ class Client:
     def put(self, key: bytes, value: bytes, timeout_s: float = TIMEOUT_S) -> str:
         """Write a key; return "OK" or "CODE: text"."""
         request = PutRequest(table=TABLE, key=key, value=value)
-        told = outcome_of(lambda: self.calls().put(request, timeout=timeout_s))
-        if told == OK:
+        reported = outcome_of(lambda: self.calls().put(request, timeout=timeout_s))
+        if reported == OK:
             self.acknowledged[key] = value
             self.unsure.discard(key)
         else:
             self.unsure.add(key)
-        return told
+        return reported
 
     def delete(self, key: bytes) -> str:
         """Delete a key; return "OK" or "CODE: text"."""
         request = DeleteRangeRequest(table=TABLE, key=key)
-        told = outcome_of(lambda: self.calls().delete_range(request, timeout=TIMEOUT_S))
-        if told == OK:
+        reported = outcome_of(lambda: self.calls().delete_range(request, timeout=TIMEOUT_S))
+        if reported == OK:
             del self.acknowledged[key]
-        return told
+        return reported
 
     def get(self, key: bytes) -> bytes:
         """Return a key's value."""

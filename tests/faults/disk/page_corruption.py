@@ -44,7 +44,7 @@ class Fate(Enum):
     """The result of a corruption; the values are the exit codes of the child process."""
 
     RIGHT = 0
-    TOLD = 10
+    REPORTED = 10
     WRONG = 11
     GREW = 12
     BROKE = 13
@@ -54,7 +54,7 @@ class Fate(Enum):
 
 MEANINGS = {
     Fate.RIGHT: "all responses are correct",
-    Fate.TOLD: "a read returns DATA_LOSS, or the storage thread or startup reports the damage",
+    Fate.REPORTED: "a read returns DATA_LOSS, or the storage thread or startup reports the damage",
     Fate.WRONG: "keys are missing or changed: only the full page check can detect this",
     Fate.GREW: "WRITTEN OUTSIDE: the file has grown far beyond what was written",
     Fate.BROKE: "unexpected exception",
@@ -262,7 +262,7 @@ def make_store(path: Path) -> dict[bytes, bytes]:
         return applier.pairs()
 
 
-class _ToldError(Exception):
+class _ReportedError(Exception):
     """The storage thread has reported an error."""
 
 
@@ -275,14 +275,14 @@ class User:
         self.applier = Applier(machine)
         self.table_id = self.applier.state().table_id
         self.wrong = False
-        self.told = False
+        self.reported = False
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
         try:
             yield
         except DataLoss:
-            self.told = True
+            self.reported = True
 
     def read(self) -> None:
         with self._reading(), ReadSnapshot(self.machine.environment) as snapshot:
@@ -304,7 +304,7 @@ class User:
         self.applier.queue(*commands)
         settle(self.machine)
         if self.machine.failure is not None:
-            raise _ToldError
+            raise _ReportedError
         self.machine.take_results()
         self.machine.environment.checkpoint()
 
@@ -346,15 +346,15 @@ def _meet(path: Path, expected: dict[bytes, bytes]) -> Fate:
         with running(StateMachine, path) as machine:
             user = User(machine, expected)
             user.work()
-    except (DataLoss, StartError, _ToldError, OSError):
-        told = True
+    except (DataLoss, StartError, _ReportedError, OSError):
+        reported = True
     else:
-        told = user is not None and user.told
+        reported = user is not None and user.reported
     if (path / "data.mdb").stat().st_size > size + FILE_GROWS_MAX:
         return Fate.GREW
     if user is not None and user.wrong:
         return Fate.WRONG
-    return Fate.TOLD if told else Fate.RIGHT
+    return Fate.REPORTED if reported else Fate.RIGHT
 
 
 def fate_of(path: Path, expected: dict[bytes, bytes]) -> tuple[Fate, str]:

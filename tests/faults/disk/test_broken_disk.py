@@ -20,8 +20,8 @@ Strace = Callable[..., tuple[str, ...]]
 def put_until_error(client: Client) -> str:
     """Write keys until a write fails, and return its error."""
     for number in range(1000):
-        if (told := client.put(b"%03d" % number, b"value %d" % number)) != OK:
-            return told
+        if (reported := client.put(b"%03d" % number, b"value %d" % number)) != OK:
+            return reported
     pytest.fail("no write failed")
 
 
@@ -33,9 +33,9 @@ def start_again(daemon: DiskDaemon) -> str:
     return daemon.logged("pages checked in")
 
 
-def is_told(told: str) -> bool:
+def is_reported(reported: str) -> bool:
     """Return whether an error says that storage failed, or that the node is already stopping."""
-    return told.startswith("INTERNAL: ") or told == "UNAVAILABLE: the node is stopping"
+    return reported.startswith("INTERNAL: ") or reported == "UNAVAILABLE: the node is stopping"
 
 
 def test_failed_sync_stops_node(daemon: DiskDaemon, strace: Strace, report: Report) -> None:
@@ -46,8 +46,8 @@ def test_failed_sync_stops_node(daemon: DiskDaemon, strace: Strace, report: Repo
     client.close()
     daemon.command_prefix = strace("fdatasync:error=EIO:when=10+")  # counted per thread
     daemon.start()
-    told = put_until_error(client)
-    assert is_told(told)
+    reported = put_until_error(client)
+    assert is_reported(reported)
     assert daemon.end() == 1
     said = daemon.logged("storage has failed permanently")
     assert "Input/output error" in said
@@ -55,7 +55,7 @@ def test_failed_sync_stops_node(daemon: DiskDaemon, strace: Strace, report: Repo
     report(
         Outcome(
             "EIO from fdatasync",
-            told,
+            reported,
             f"{said}; exit code 1",
             f"next start: {checked}; {client.survey()}",
         )
@@ -98,15 +98,15 @@ def test_failed_meta_page_write_stops_node(
     # batch that fails there is retried. Eventually a batch fails at its last pwrite64.
     daemon.command_prefix = strace("pwrite64:error=EIO:when=20+13")
     daemon.start()
-    told = put_until_error(client)
-    assert is_told(told)
+    reported = put_until_error(client)
+    assert is_reported(reported)
     assert daemon.end() == 1
     said = daemon.logged("storage has failed permanently")
     checked = start_again(daemon)
     report(
         Outcome(
             "EIO from some pwrite64s, eventually that of the meta page",
-            told,
+            reported,
             f"{said}; exit code 1",
             f"next start: {checked}; {client.survey()}",
         )
@@ -161,8 +161,8 @@ def test_read_only_remount_stops_node(
     if not trigger.exists():
         pytest.skip("needs a kernel with ext4's trigger_fs_error")
     trigger.write_text("a test")
-    told = put_until_error(client)
-    assert told.startswith(("INTERNAL: ", "UNAVAILABLE: "))  # a checkpoint may find it first
+    reported = put_until_error(client)
+    assert reported.startswith(("INTERNAL: ", "UNAVAILABLE: "))  # a checkpoint may find it first
     assert daemon.end() == 1
     said = daemon.logged("storage has failed permanently")
     refusal = daemon.refusal()
@@ -173,7 +173,7 @@ def test_read_only_remount_stops_node(
     report(
         Outcome(
             "the file system turns read-only (ext4 after an error)",
-            told,
+            reported,
             f"{said}; exit code 1; a start meanwhile: {refusal}",
             f"after remounting: {client.survey()}",
         )
@@ -201,8 +201,8 @@ def test_removed_directory_stops_node(
         shutil.rmtree(directory)
     else:
         directory.rename(away)
-    told = client.put(b"key", b"into nothing")
-    assert is_told(told)
+    reported = client.put(b"key", b"into nothing")
+    assert is_reported(reported)
     assert daemon.end() == 1
     said = daemon.logged("storage has failed permanently")
     assert "was deleted or replaced while it was in use" in said
@@ -214,4 +214,4 @@ def test_removed_directory_stops_node(
         away.rename(directory)
         start_again(daemon)
         after += f"; moved back: {client.survey()}"
-    report(Outcome(f"the {which} directory is {how}", told, f"{said}; exit code 1", after))
+    report(Outcome(f"the {which} directory is {how}", reported, f"{said}; exit code 1", after))

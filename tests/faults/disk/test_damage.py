@@ -37,16 +37,16 @@ def test_corrupted_value_returns_data_loss(daemon: DiskDaemon, report: Report) -
     client = written(daemon, 3)
     damage(daemon.data_dir, b"VALUE-00001")
     daemon.start()
-    told = client.read(b"key-00001")
-    assert told == "DATA_LOSS: a stored record is damaged"
-    assert client.read(b"\0", b"\0") == told
+    reported = client.read(b"key-00001")
+    assert reported == "DATA_LOSS: a stored record is damaged"
+    assert client.read(b"\0", b"\0") == reported
     assert client.get(b"key-00002") == b"VALUE-00002"
     said = daemon.logged("DATA_LOSS in /regatta.v1.KV/Range")
     assert client.put(b"key-00001", b"mended") == OK
     report(
         Outcome(
             "a flipped bit in a value",
-            f"{told} (alone and in a range); other keys OK",
+            f"{reported} (alone and in a range); other keys OK",
             said,
             f"repaired by rewriting the key; {client.survey()}",
         )
@@ -148,12 +148,12 @@ def test_damaged_tree_page_is_reported_immediately_or_at_next_startup(
     daemon.launch()
     try:
         daemon.wait_until_serving()
-        told = client.read(b"\0", b"\0")
-        assert told != OK
+        reported = client.read(b"\0", b"\0")
+        assert reported != OK
     except Exception as error:
-        told = str(error).splitlines()[0]
+        reported = str(error).splitlines()[0]
     if daemon.is_running(patience_s=0.5):
-        assert told.startswith("DATA_LOSS: ")
+        assert reported.startswith("DATA_LOSS: ")
         said = daemon.logged("DATA_LOSS in /regatta.v1.KV/Range")
         daemon.stop()
         # Request the page check manually.
@@ -171,7 +171,7 @@ def test_damaged_tree_page_is_reported_immediately_or_at_next_startup(
     report(
         Outcome(
             f"a leaf page of the data overwritten: {name}",
-            told,
+            reported,
             said,
             f"next start: {refusal}; with the intact files it starts",
         )
@@ -238,7 +238,7 @@ def journal_of_another(content: bytes) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("name", "change", "told"),
+    ("name", "change", "expected"),
     [
         ("missing", None, "journal is missing"),
         ("cut to half its length", lambda content: content[: len(content) // 2], "is truncated"),
@@ -263,7 +263,7 @@ def test_damaged_journal_prevents_startup_after_kill(
     report: Report,
     name: str,
     change: Callable[[bytes], bytes] | None,
-    told: str,
+    expected: str,
 ) -> None:
     daemon.start()
     client = Client(daemon)
@@ -278,7 +278,7 @@ def test_damaged_journal_prevents_startup_after_kill(
     else:
         file.write_bytes(change(content))
     refusal = daemon.refusal()
-    assert told in refusal
+    assert expected in refusal
     file.write_bytes(content)
     daemon.start()
     report(

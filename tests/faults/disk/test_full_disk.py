@@ -84,8 +84,8 @@ def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
     daemon.start()
     client = Client(daemon)
     refusals = asyncio.run(write_until_refused(client, writer_count))
-    (told,) = refusals
-    assert told.startswith(REFUSED)
+    (reported,) = refusals
+    assert reported.startswith(REFUSED)
     assert free_bytes(daemon.disk) > MIB
     client.survey()  # reads continue
     before = len(client.acknowledged)
@@ -103,7 +103,7 @@ def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
     report(
         Outcome(
             f"disk full (tmpfs of 48 MiB), {writer_count} writers, {before} writes",
-            f"{told}; reads OK; {len(large)} deletes OK; then a put OK",
+            f"{reported}; reads OK; {len(large)} deletes OK; then a put OK",
             said,
             f"after kill -9: {there}",
         )
@@ -138,7 +138,9 @@ def test_deletes_leave_enough_space_for_log(daemon: DiskDaemon, mount: Mount) ->
             KV(channel).put(PutRequest(table=b"t%d" % number, key=b"key"))
     asyncio.run(write_until_refused(client, 8))
     refusals = asyncio.run(delete_until_refused(client, 8))
-    assert all(told.startswith("RESOURCE_EXHAUSTED: the disk is full, even") for told in refusals)
+    assert all(
+        reported.startswith("RESOURCE_EXHAUSTED: the disk is full, even") for reported in refusals
+    )
     assert not daemon.has_logged("writes are stalled")
     wait_until(lambda: client.delete(b"0/0") == OK, "the recovery")
 
@@ -191,22 +193,22 @@ def test_disk_filled_by_other_files_rejects_writes_until_freed(
     filler = fill(daemon.disk)
     assert free_bytes(daemon.disk) == 0
     time.sleep(0.3)  # longer than the interval between free space checks
-    told = client.put(b"key", b"other")
-    assert told.startswith(REFUSED)
+    reported = client.put(b"key", b"other")
+    assert reported.startswith(REFUSED)
     assert client.get(b"key") == b"value"
     daemon.stop()
     daemon.start()
     client.close()
     assert client.get(b"key") == b"value"
     again = client.put(b"key", b"other")
-    assert again == told
+    assert again == reported
     said = daemon.logged("low disk space for")
     filler.unlink()
     put_until_taken(client, b"key", b"other")
     report(
         Outcome(
             "disk full by other files, to the last byte; restart while it is full",
-            f"{told}; reads OK, after the restart too",
+            f"{reported}; reads OK, after the restart too",
             said,
             f"accepted again once the files are gone; {client.survey()}",
         )

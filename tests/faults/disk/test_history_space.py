@@ -62,10 +62,10 @@ def fill_with_keys(client: Client) -> None:
     """Add keys until writes are rejected although no history is left."""
 
     def is_full() -> bool:
-        told = OK
-        while told == OK:
-            told = client.put(b"key/%05d" % len(client.acknowledged), os.urandom(30_000))
-        assert told.startswith(REFUSED)
+        reported = OK
+        while reported == OK:
+            reported = client.put(b"key/%05d" % len(client.acknowledged), os.urandom(30_000))
+        assert reported.startswith(REFUSED)
         status = history(client)
         return status.bytes == status.bytes_max == 0
 

@@ -81,18 +81,18 @@ def hashes(directories: Directories) -> dict[Path, tuple[str, int]]:
     }
 
 
-def line_of(told: str, part: str) -> str:
+def line_of(reported: str, part: str) -> str:
     """Return the output line for *part*."""
-    (line,) = (line for line in told.splitlines() if line.startswith(f"  {part} "))
+    (line,) = (line for line in reported.splitlines() if line.startswith(f"  {part} "))
     return line
 
 
 def test_check_after_kill_finds_no_damage_and_changes_nothing(directories: Directories) -> None:
     before = hashes(directories)
-    code, told = check(*directories)
-    assert (code, told.splitlines()[-1]) == (0, "all sound")
+    code, reported = check(*directories)
+    assert (code, reported.splitlines()[-1]) == (0, "all sound")
     for table in ("orders", "users"):
-        line = line_of(told, f"table {table}")
+        line = line_of(reported, f"table {table}")
         found = re.search(
             r"sound +(\d+) keys as of entry (\d+)(?:, and (\d+) more entries in)?", line
         )
@@ -100,7 +100,7 @@ def test_check_after_kill_finds_no_damage_and_changes_nothing(directories: Direc
         # Each of the two startups added an entry.
         assert int(found[1]) + 2 == int(found[2])
         assert int(found[2]) + int(found[3] or 0) == 402
-    assert " 0 changes" not in line_of(told, "journal")
+    assert " 0 changes" not in line_of(reported, "journal")
     assert hashes(directories) == before
 
 
@@ -111,10 +111,10 @@ def test_progress_is_shown_on_terminal(directories: Directories) -> None:
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=theirs, timeout=TIMEOUT_S)
     os.close(theirs)
     assert done.returncode == 0
-    told = os.read(ours, 65536).decode()
+    reported = os.read(ours, 65536).decode()
     os.close(ours)
-    assert re.search(r"\r\x1b\[K\S+: [\d,]+ of [\d,]+ pages", told)
-    assert told.endswith("\r\x1b[K")
+    assert re.search(r"\r\x1b\[K\S+: [\d,]+ of [\d,]+ pages", reported)
+    assert reported.endswith("\r\x1b[K")
     silent = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S)
     assert silent.stderr == b""
 
@@ -132,23 +132,23 @@ def test_check_works_on_read_only_mount(
     mount(mounted, "-o", "bind,ro", str(directories[0].parent))
     with pytest.raises(OSError, match="Read-only"):
         (mounted / "new").touch()
-    code, told = check(*(mounted / directory.name for directory in directories))
-    assert code == 0, told
+    code, reported = check(*(mounted / directory.name for directory in directories))
+    assert code == 0, reported
 
 
 def test_flipped_bit_is_reported_only_for_its_table(directories: Directories) -> None:
     damage(directories[1], b"orders-00123")
-    code, told = check(*directories)
+    code, reported = check(*directories)
     assert code == 1
-    assert "DAMAGED  page " in line_of(told, "table orders")
-    assert " sound " in line_of(told, "table users")
+    assert "DAMAGED  page " in line_of(reported, "table orders")
+    assert " sound " in line_of(reported, "table users")
 
 
 def test_flipped_bit_in_large_value_is_reported(directories: Directories) -> None:
     damage(directories[1], b"users-00150" + bytes(5000))
-    code, told = check(directories[1])
+    code, reported = check(directories[1])
     assert code == 1
-    assert "a record with a checksum mismatch" in line_of(told, "table users")
+    assert "a record with a checksum mismatch" in line_of(reported, "table users")
 
 
 def flip(path: Path, offset: int) -> None:
@@ -206,10 +206,10 @@ def test_file_faults_are_reported(
     expected: str,
 ) -> None:
     change(directories[0].parent / name)
-    code, told = check(*directories)
-    assert (code, told.splitlines()[-1].split(":")[0]) == (1, "DAMAGED")
-    lines = [line for line in told.splitlines() if line.startswith(f"  {part}")]
-    assert any("DAMAGED" in line and expected in line for line in lines), told
+    code, reported = check(*directories)
+    assert (code, reported.splitlines()[-1].split(":")[0]) == (1, "DAMAGED")
+    lines = [line for line in reported.splitlines() if line.startswith(f"  {part}")]
+    assert any("DAMAGED" in line and expected in line for line in lines), reported
 
 
 def test_directories_from_different_times_are_reported(
@@ -221,17 +221,17 @@ def test_directories_from_different_times_are_reported(
     with Daemon(later, certificate) as daemon:
         fill(daemon, 400, 500)
         daemon.stop()
-        code, told = check(directories[0], later / "state-machine-1-1")
+        code, reported = check(directories[0], later / "state-machine-1-1")
     assert code == 1
-    assert "its log ends at entry" in line_of(told, "table orders")
+    assert "its log ends at entry" in line_of(reported, "table orders")
 
 
 def test_check_rejects_running_node(killed: Path, certificate: Certificate, tmp_path: Path) -> None:
     shutil.copytree(killed, tmp_path / "node")
     with Daemon(tmp_path / "node", certificate):
-        code, told = check(tmp_path / "node/raft")
+        code, reported = check(tmp_path / "node/raft")
     assert code == 2
-    assert "a Regatta node is running on" in told
+    assert "a Regatta node is running on" in reported
 
 
 @pytest.mark.skipif(shutil.which("setpriv") is None, reason="needs setpriv")
@@ -242,14 +242,14 @@ def test_check_as_other_user_reports_permission_denied(directories: Directories)
         directory.chmod(0o755)
     (directories[0] / "regatta.lock").chmod(0o600)
     other = ("setpriv", "--reuid=65534", "--clear-groups")
-    code, told = check(directories[0], prefix=other)
-    assert code == 2, told
-    assert "Permission denied" in told
+    code, reported = check(directories[0], prefix=other)
+    assert code == 2, reported
+    assert "Permission denied" in reported
 
 
 def test_wrong_directory_is_usage_error(directories: Directories) -> None:
-    code, told = check(directories[0].parent)
+    code, reported = check(directories[0].parent)
     assert code == 2
-    assert f"Did you mean {directories[0]} {directories[1]}?" in told
+    assert f"Did you mean {directories[0]} {directories[1]}?" in reported
     assert check(directories[0] / "nowhere")[0] == 2
     assert check(directories[0], "--raft.node-id=1")[0] == 2

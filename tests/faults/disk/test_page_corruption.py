@@ -17,4 +17,4 @@ def test_corrupted_fields_never_crash_or_hang_process(tmp_path: Path) -> None:
         fates += counts
     assert fates[Fate.CRASHED] == fates[Fate.HUNG] == 0
     assert fates[Fate.GREW] == fates[Fate.BROKE] == 0
-    assert fates[Fate.TOLD] > len(SPOILERS)
+    assert fates[Fate.REPORTED] > len(SPOILERS)

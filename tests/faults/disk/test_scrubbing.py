@@ -57,17 +57,17 @@ def test_damage_during_downtime_is_found_and_repaired(node: Node) -> None:
         calls = KV(channel)
         lost = RangeRequest(table=b"second", key=b"second-00050")
         wait_until(lambda: "regatta_damaged_tables 1.0\n" in fetch(node, "/metrics").text)
-        told = error_of(calls.range, lost)
-        assert told == f"DATA_LOSS: {DAMAGED}"
+        reported = error_of(calls.range, lost)
+        assert reported == f"DATA_LOSS: {DAMAGED}"
         everything = RangeRequest(table=b"second", key=b"\0", range_end=b"\0")
-        assert error_of(calls.range, everything) == told
+        assert error_of(calls.range, everything) == reported
         with pytest.raises(grpc.RpcError):
             list(calls.iterate_range(everything, timeout=TIMEOUT_S))
         put = PutRequest(table=b"second", key=b"key", value=b"value")
-        assert error_of(calls.put, put) == told
-        assert error_of(calls.txn, TxnRequest(table=b"second")) == told
+        assert error_of(calls.put, put) == reported
+        assert error_of(calls.txn, TxnRequest(table=b"second")) == reported
         one = DeleteRangeRequest(table=b"second", key=b"key")
-        assert error_of(calls.delete_range, one) == told
+        assert error_of(calls.delete_range, one) == reported
         for table in (b"first", b"third"):
             sound = RangeRequest(table=table, key=b"\0", range_end=b"\0")
             assert calls.range(sound, timeout=TIMEOUT_S).count == 100
@@ -78,7 +78,7 @@ def test_damage_during_downtime_is_found_and_repaired(node: Node) -> None:
     # The error is the same in every process.
     for _ in range(8):
         with node.channel() as channel:
-            assert error_of(KV(channel).range, lost) == told
+            assert error_of(KV(channel).range, lost) == reported
     with node.channel() as channel:
         calls = KV(channel)
         whole = DeleteRangeRequest(table=b"second", key=b"\0", range_end=b"\0", count=True)

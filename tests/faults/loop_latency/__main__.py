@@ -17,7 +17,7 @@ from tests.faults.loop_latency.node import Held, measure
 TIMES = 5
 
 
-def tell(held: Held) -> None:
+def report(held: Held) -> None:
     """Print one line of the table."""
     kind = held.kind
     print(
@@ -31,4 +31,4 @@ def tell(held: Held) -> None:
 sys.setswitchinterval(0.0005)
 print(f"{'ms blocked':44} {'bytes':>9} {'loop':>8} {'at most':>8} {'writer':>8}")
 with tempfile.TemporaryDirectory(prefix="regatta-held-") as directory:
-    asyncio.run(measure(Path(directory), largest.kinds(), TIMES, tell))
+    asyncio.run(measure(Path(directory), largest.kinds(), TIMES, report))

@@ -29,7 +29,9 @@ class Client:
         """Send a REST request over HTTP/2, and return its status."""
         return self._ask(path, [], body, b":status")
 
-    def _ask(self, path: str, more: list[tuple[bytes, bytes]], body: bytes, told_by: bytes) -> int:
+    def _ask(
+        self, path: str, more: list[tuple[bytes, bytes]], body: bytes, expected_text: bytes
+    ) -> int:
         made = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration(auto_window_update=True))
         made.initiate_connection({4: 2**30})
         made.set_local_window_size(2**30)
@@ -41,9 +43,9 @@ class Client:
         ]
         made.send_data(made.send_request(pseudo + more), body, end_stream=True)
         with socket.create_connection(("127.0.0.1", self._port), timeout=TIMEOUT_S) as plug:
-            return self._code_of(made, plug, told_by)
+            return self._code_of(made, plug, expected_text)
 
-    def _code_of(self, made: ngh2.Connection, plug: socket.socket, told_by: bytes) -> int:
+    def _code_of(self, made: ngh2.Connection, plug: socket.socket, expected_text: bytes) -> int:
         code = -1
         while True:
             if data := made.data_to_send():
@@ -53,6 +55,6 @@ class Client:
             made.receive_data(received)
             for event in made.events():
                 if isinstance(event, ngh2.ResponseReceived | ngh2.TrailersReceived):
-                    code = int(dict(event.headers).get(told_by, code))
+                    code = int(dict(event.headers).get(expected_text, code))
                 elif isinstance(event, ngh2.StreamClosed):
                     return code

@@ -47,9 +47,9 @@ async def serve(engine: Engine) -> tuple[Listener, Router]:
 
 
 async def measure(
-    directory: Path, kinds: Iterable[Kind], times: int, tell: Callable[[Held], None]
+    directory: Path, kinds: Iterable[Kind], times: int, report: Callable[[Held], None]
 ) -> None:
-    """Send each of *kinds* *times* times, and pass the measurements to *tell*."""
+    """Send each of *kinds* *times* times, and pass the measurements to *report*."""
     async with nodes.engine_in(directory) as engine:
         listener, router = await serve(engine)
         client = Client(listener.addresses[0][1])
@@ -57,7 +57,7 @@ async def measure(
             message = largest.puts(first).SerializeToString()
             assert await asyncio.to_thread(client.grpc, f"{largest.KV}Txn", message) == 0
         for kind in kinds:
-            tell(await held_by(engine, client, kind, times))
+            report(await held_by(engine, client, kind, times))
         router.end_endless_calls()
         await listener.stop(1)
         await router.close()

@@ -86,5 +86,5 @@ def check_fed(positions: list[Position], pairs: dict[bytes, bytes], fed: dict[in
                 del expected[key_of(one.partition, offset)]
     assert pairs == expected, f"{positions} with {pairs}"
     found = {one.partition: one.next for one in positions}
-    for partition, told in fed.items():
-        assert found.get(partition, 0) >= told, f"{positions} after {fed} was acknowledged"
+    for partition, reported in fed.items():
+        assert found.get(partition, 0) >= reported, f"{positions} after {fed} was acknowledged"

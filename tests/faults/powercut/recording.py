@@ -107,8 +107,8 @@ def trace_load(
     )
     if done.returncode != 0:
         log = directory / "stderr.log"
-        told = log.read_text() if log.exists() else ""
-        raise RuntimeError(f"the load failed:\n{done.stdout}{done.stderr}{told}")
+        reported = log.read_text() if log.exists() else ""
+        raise RuntimeError(f"the load failed:\n{done.stdout}{done.stderr}{reported}")
     with trace.open() as lines:
         steps = list(Reader(directory / recorded, Path.cwd()).steps(lines))
     trace.unlink()

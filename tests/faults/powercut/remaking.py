@@ -30,15 +30,15 @@ async def remake(engine: Engine, notes: int) -> None:
         await asyncio.sleep(PAUSE_S)
 
 
-def check_remade(table: TableState | None, revisions: list[int], told: tuple[str, int]) -> None:
-    """Assert that a table with keys of these *revisions* is consistent with the last note, *told*.
+def check_remade(table: TableState | None, revisions: list[int], reported: tuple[str, int]) -> None:
+    """Assert that a table with keys of these *revisions* agrees with the last note, *reported*.
 
     The note's index is that of the last acknowledged put.
     """
-    word, index = told
+    word, index = reported
     if word == "made":
-        assert revisions == [index], f"{revisions} after {told}"
+        assert revisions == [index], f"{revisions} after {reported}"
     elif word == "deleting":
-        assert not revisions or revisions[0] >= index, f"{revisions} after {told}"
+        assert not revisions or revisions[0] >= index, f"{revisions} after {reported}"
     elif table is not None:
-        assert table.first_index > index, f"{table} after {told}"
+        assert table.first_index > index, f"{table} after {reported}"

@@ -138,8 +138,8 @@ def test_acknowledged_writes_survive_power_cuts_of_clusters(
         problems += cut_power(recording, cuts, scratch, problem_of_nodes)
         kinds.update(cut.kind for cut in cuts)
     took_s = time.monotonic() - began_s
-    told = ", ".join(f"{count} {kind}" for kind, count in kinds.items())
-    print(f"{told}: {len(problems)} with problems, in {took_s:.0f} s")
+    reported = ", ".join(f"{count} {kind}" for kind, count in kinds.items())
+    print(f"{reported}: {len(problems)} with problems, in {took_s:.0f} s")
     assert not problems, "\n".join(problems)
 
 

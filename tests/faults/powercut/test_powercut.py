@@ -206,11 +206,12 @@ def without_trimming(past: KnownPast) -> None:
 
 
 @pytest.mark.parametrize(
-    ("falsify", "told"), [(one_revision_earlier, "has other keys"), (without_trimming, "is lost")]
+    ("falsify", "message"),
+    [(one_revision_earlier, "has other keys"), (without_trimming, "is lost")],
 )
 @pytest.mark.long
 def test_wrong_and_missing_history_is_noticed(
-    recordings: list[Recording], scratch: Path, falsify: Callable[[KnownPast], None], told: str
+    recordings: list[Recording], scratch: Path, falsify: Callable[[KnownPast], None], message: str
 ) -> None:
     def problem(root: Path, recording: Recording, expected: Expectation) -> str:
         expected.past.states = [one for one in expected.past.states if one.table == REWOUND_TABLE]
@@ -219,7 +220,7 @@ def test_wrong_and_missing_history_is_noticed(
 
     last = max(Replay(recordings[0]).positions())
     (found,) = cut_power(recordings[0], [(last, "end")], SEED, scratch, problem).problems
-    assert told in found
+    assert message in found
 
 
 class WithoutLogSyncs(Disk):

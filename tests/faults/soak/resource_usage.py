@@ -120,8 +120,8 @@ class ResourceUsage:
             print(f"too short to detect growth: at least {SAMPLES_MIN} rounds are needed")
             return True
         flat = True
-        told_only = {"resident_mib": ("memory with mapped files (not checked)", float("inf"))}
-        for name, (text, slack) in (self._judged | told_only).items():
+        reported_only = {"resident_mib": ("memory with mapped files (not checked)", float("inf"))}
+        for name, (text, slack) in (self._judged | reported_only).items():
             values = [getattr(sample, name) for sample in self.samples]
             grows = gauges.growth(values)
             print(f"{self.name}{text}: {grows:+.2%} in the second half")

@@ -81,10 +81,10 @@ def test_listings_show_only_permitted_tables(guarded: Node) -> None:
         seen = {}
         for token in files.TOKENS:
             listed = tables(pb.ListTablesRequest(), metadata=metadata(token))
-            told = status(pb.StatusRequest(config=True), metadata=metadata(token))
+            reported = status(pb.StatusRequest(config=True), metadata=metadata(token))
             names = [table.name for table in listed.tables]
-            assert set(names) == set(told.tables)
-            seen[token] = names, bool(told.config)
+            assert set(names) == set(reported.tables)
+            seen[token] = names, bool(reported.config)
         assert seen == {
             "reader": (["orders"], False),
             "writer": (["orders"], False),
@@ -155,8 +155,8 @@ def test_service_tokens_guard_services_with_compatible_errors(
             assert set(call_errors(daemon, service, method, request).values()) == {"0"}, service
         with daemon.channel() as channel:
             status = unary(channel, "regatta.v1.Cluster", "Status", pb.StatusResponse)
-            told = status(pb.StatusRequest(config=True)).config
-            assert told["tables.token"] == "*" * 10
+            reported = status(pb.StatusRequest(config=True)).config
+            assert reported["tables.token"] == "*" * 10
         assert "s e" not in daemon.stderr
         # A command sends its token, and fails without one.
         environment = os.environ | {"REGATTA_CLIENT_TOKEN": "s e"}

@@ -36,9 +36,9 @@ def read_rest(status: int, body: bytes) -> tuple[str, str]:
     """Return the outcome of a REST response, and check that its status matches its gRPC code."""
     if status == 200:
         return "allowed", ""
-    told = json.loads(body)
-    assert HTTP_STATUS[told["code"]] == status
-    return outcome(told["code"]), told["message"]
+    reported = json.loads(body)
+    assert HTTP_STATUS[reported["code"]] == status
+    return outcome(reported["code"]), reported["message"]
 
 
 def by_http2(connection: H2) -> Way:

@@ -25,10 +25,10 @@ def read(
     data: bytes, form: str = "", columns: tuple[str, ...] = (), step: int = 0
 ) -> list[tuple[bytes, bytes]]:
     """Return the key-value pairs in a file containing *data*. Raises ValueError."""
-    return told(data, form, columns, step)[0]
+    return reported(data, form, columns, step)[0]
 
 
-def told(
+def reported(
     data: bytes, form: str = "", columns: tuple[str, ...] = (), step: int = 0
 ) -> tuple[list[tuple[bytes, bytes]], str]:
     """Return the key-value pairs in *data*, and the importer's notes."""

@@ -21,7 +21,7 @@ from regatta.cli.subcommands.load import after
 from regatta.pb.regatta_pb2 import RangeResponse, TxnRequest
 from tests.fuzz import imports
 from tests.fuzz.mutation import mutate_bytes
-from tests.integration.cli.reading import read, told, with_flags
+from tests.integration.cli.reading import read, reported, with_flags
 
 
 def puts_of(pairs):
@@ -87,11 +87,11 @@ def test_limits_apply_to_scanned_rows(form):
 def test_duplicates_are_counted_up_to_the_limit(monkeypatch):
     monkeypatch.setattr(read_file, "remembered_max", 3000)
     rows = [b"%05d,\n" % number for number in range(3000)]
-    _, notes = told(b"".join([b"key,value\n", *rows[:2500], rows[7], rows[0]]))
+    _, notes = reported(b"".join([b"key,value\n", *rows[:2500], rows[7], rows[0]]))
     assert notes.endswith("Duplicate keys (the last value wins): 2 (first on line 2,502).")
     ascending = b"".join([b"key,value\n", *rows, b"a,\nab,\nb,\n"])
-    assert "duplicates" not in told(ascending)[1]
-    assert "Only the first 3,000 keys were checked" in told(ascending + b"b,\n")[1]
+    assert "duplicates" not in reported(ascending)[1]
+    assert "Only the first 3,000 keys were checked" in reported(ascending + b"b,\n")[1]
 
 
 def test_batch_encodes_the_last_put_of_each_key():

@@ -13,7 +13,7 @@ from hypothesis import given, strategies as some
 from regatta.base import limits
 from regatta.cli.importers.stores import DECODED
 from regatta.cli.importers.validation import Refused
-from tests.integration.cli.reading import read, told
+from tests.integration.cli.reading import read, reported
 
 PAIRS = {
     "ada": "Countess of Lovelace",
@@ -79,7 +79,7 @@ DECODING_NOTES = {
 
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
 def test_all_formats_yield_same_records(text: str) -> None:
-    pairs, said = told(text.encode())
+    pairs, said = reported(text.encode())
     assert pairs == EXPECTED
     assert said == DECODING_NOTES.get(text, "")
     assert read(text.encode(), step=7) == EXPECTED
@@ -97,7 +97,7 @@ def test_concatenated_files_are_read_as_one() -> None:
 
 @pytest.mark.parametrize("text", ["", "\n", "[]", "{}", '{"header":{"revision":6}}'])
 def test_file_without_records_is_valid(text: str) -> None:
-    assert told(text.encode()) == ([], "")
+    assert reported(text.encode()) == ([], "")
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_file_without_records_is_valid(text: str) -> None:
     ],
 )
 def test_suspicious_input_produces_note(text: str, value: str, said: str) -> None:
-    pairs, notes = told(text.encode())
+    pairs, notes = reported(text.encode())
     assert dict(pairs) == {b"a": value.encode()}
     assert said in notes
 

@@ -6,7 +6,7 @@ import io
 import pytest
 from hypothesis import given, strategies as some
 
-from tests.integration.cli.reading import read, told, with_flags
+from tests.integration.cli.reading import read, reported, with_flags
 
 EXPECTED = [(b"ada", b"Countess of Lovelace"), (b"alan", b"Turing, Alan"), (b"007", b"a\nb")]
 PLAIN = 'key,value\nada,Countess of Lovelace\nalan,"Turing, Alan"\n007,"a\nb"\n'
@@ -33,7 +33,7 @@ def test_common_csv_variants_are_read(text: str) -> None:
 
 
 def test_notes_report_layout_duplicates_and_rounded_numbers() -> None:
-    _, said = told(b"Users\nid;key;value;\n1;ada;1,5E+12;\n2;ada;x;\n")
+    _, said = reported(b"Users\nid;key;value;\n1;ada;1,5E+12;\n2;ada;x;\n")
     first, repeated, shortened = said.splitlines()
     assert first == (
         'Reading a table separated by semicolons; the header is line 2; ignored: "id", column 4.'

@@ -94,10 +94,10 @@ def test_node_exports_every_queried_metric(stopped_daemon: Daemon, tmp_path: Pat
         stopped_daemon.asking("tables", "set-quota", "table", "--max-keys=1"), check=True
     )
     lines = fetch(stopped_daemon, "/metrics").text.splitlines()
-    told = {re.split(r"[ {]", line)[0] for line in lines if not line.startswith("#")}
+    reported = {re.split(r"[ {]", line)[0] for line in lines if not line.startswith("#")}
     asked = {name for query in queries() for name in NAME.findall(MATCHERS.sub("", query))}
     assert len(asked) > 30
-    assert (asked | COUNTERS) - told == LATER
+    assert (asked | COUNTERS) - reported == LATER
 
 
 @pytest.mark.long

@@ -65,9 +65,9 @@ def test_partitioned_node_serves_only_reads_that_tolerate_stale_data(cluster: Cl
         "this node may be missing writes to the table made more than 0.1 s ago: "
     )
     wait_until(lambda: metrics(far)[AGE] > 3, "the data age metric to grow")
-    told = refusal(lambda: keys(far, max_age="0.1"))
+    reported = refusal(lambda: keys(far, max_age="0.1"))
     others = ", ".join(map(str, cluster.others))
-    assert f"no node leads the table: no response from nodes {others}; use another node" in told
+    assert f"no node leads the table: no response from nodes {others}; use another node" in reported
     assert keys(cluster.leader, max_age="0.1") == [b"new", b"old"]
     assert metrics(cluster.leader)[AGE] < metrics(far)[AGE]
     cluster.network.heal()

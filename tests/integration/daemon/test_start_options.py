@@ -187,9 +187,9 @@ def test_configuration_error_names_its_source(tmp_path: Path) -> None:
         2,
         ["regatta: raft.node-id in config.json must not be 0", number],
     )
-    told = (2, [f"regatta: raft.node-id in {mine} must not be 0", number])
-    assert refusal(tmp_path, f"--config={mine}") == told
-    assert refusal(tmp_path, REGATTA_CONFIG=str(mine)) == told
+    reported = (2, [f"regatta: raft.node-id in {mine} must not be 0", number])
+    assert refusal(tmp_path, f"--config={mine}") == reported
+    assert refusal(tmp_path, REGATTA_CONFIG=str(mine)) == reported
     mine.unlink()
     assert refusal(tmp_path, f"--config={mine}") == (
         2,

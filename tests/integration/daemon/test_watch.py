@@ -13,7 +13,7 @@ from testing.waiting import wait_until
 from tests.integration.daemon.filling import FLAGS as SHORT_LOGS
 from tests.integration.daemon.tables import Table, op_delete, op_put
 from tests.integration.daemon.watch_checker import Follower, judge
-from tests.integration.daemon.watches import Watch, told
+from tests.integration.daemon.watches import Watch, reported
 from tests.integration.daemon.write_log import EVERYTHING, Change, Log, Written
 
 pytestmark = pytest.mark.long
@@ -47,7 +47,7 @@ def test_all_changes_of_revision_arrive_together(channel: grpc.Channel, table: T
         revision = table.txn(success=operations).header.revision
         response = watch.next()
         assert (response.revision, response.more) == (revision, False)
-        assert [told(change) for change in response.changes] == [
+        assert [reported(change) for change in response.changes] == [
             (revision, b"d", b"1"),
             (revision, b"a", None),
             (revision, b"b", None),
@@ -131,7 +131,7 @@ def test_slow_watch_does_not_delay_others_on_same_connection(
         pairs: dict[bytes, bytes | None] = {}
         for response in slow.until(revision):
             pairs.update((one.key, one.value) for one in response.pairs)
-            pairs.update(told(one)[1:] for one in response.changes)
+            pairs.update(reported(one)[1:] for one in response.changes)
         assert pairs == {**large, b"small": b"49"}
 
 
@@ -164,7 +164,7 @@ def test_oldest_retained_revision_can_be_watched_in_full(forgetful: Daemon) -> N
                 written.append((response.header.revision, key, value))
             return first_known(channel, table)
 
-        def are_told() -> bool:
+        def are_notified() -> bool:
             """Watch from the oldest revision, which compaction may advance meanwhile."""
             first = first_known(channel, table)
             with (
@@ -183,7 +183,7 @@ def test_oldest_retained_revision_can_be_watched_in_full(forgetful: Daemon) -> N
             return True
 
         wait_until(write_more, "log compaction")
-        wait_until(are_told, "a watch from the oldest revision")
+        wait_until(are_notified, "a watch from the oldest revision")
 
 
 def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
@@ -207,7 +207,7 @@ def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
                 if response.state_begin:
                     pairs, count = {}, count + 1
                 pairs.update((one.key, one.value) for one in response.pairs)
-                pairs.update(told(one)[1:] for one in response.changes)
+                pairs.update(reported(one)[1:] for one in response.changes)
             assert count
             assert {key: value for key, value in pairs.items() if value is not None} == (
                 table.pairs()

@@ -14,8 +14,8 @@ from tests.integration.daemon.write_log import (
     Change,
     Log,
     Pair,
+    Reported,
     Selection,
-    Told,
     Write,
     Written,
     revision_of,
@@ -62,9 +62,9 @@ def write_table() -> tuple[Written, Log]:
     return known, Log([all_of_it])
 
 
-def encoded(told: Told) -> pb.Change:
+def encoded(reported: Reported) -> pb.Change:
     """Return a change as a node sends it."""
-    revision, change, created = told
+    revision, change, created = reported
     if change.value is None:
         return pb.Change(deleted=change.key, revision=revision)
     return pb.Change(put=pair_of(change.key, Pair(change.value, created, revision)))

@@ -13,7 +13,7 @@ from testing.waiting import TIMEOUT_S
 from tests.integration.daemon.backup_commands import run
 from tests.integration.daemon.overrides import override_limits
 from tests.integration.daemon.tables import Table
-from tests.integration.daemon.watches import Watch, told
+from tests.integration.daemon.watches import Watch, reported
 from tests.integration.workers.processes import Node
 
 pytestmark = pytest.mark.long
@@ -133,6 +133,6 @@ def test_state_is_sent_again_after_table_is_replaced(
                 if response.state_begin:
                     pairs, incarnation = {}, response.incarnation
                 pairs.update((one.key, one.value) for one in response.pairs)
-                pairs.update(told(one)[1:] for one in response.changes)
+                pairs.update(reported(one)[1:] for one in response.changes)
             assert pairs == {**left, b"new": b""}
             assert incarnation != known.incarnation

@@ -12,7 +12,7 @@ from regatta.pb.regatta_pb2 import WatchResponse
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
 from tests.integration.daemon.tables import Table, op_delete, op_put
-from tests.integration.daemon.watches import Told, Watch, told
+from tests.integration.daemon.watches import Reported, Watch, reported
 
 pytestmark = pytest.mark.long
 # An RPC with a timeout is handled in Python.
@@ -25,8 +25,8 @@ def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
         yield channel
 
 
-def changes_in(responses: list[WatchResponse]) -> list[Told]:
-    return [told(change) for response in responses for change in response.changes]
+def changes_in(responses: list[WatchResponse]) -> list[Reported]:
+    return [reported(change) for response in responses for change in response.changes]
 
 
 def one_by_one(
@@ -115,9 +115,9 @@ def test_token_from_incomplete_state_restarts_state(
 
 
 @contextmanager
-def writing(table: Table, keys: list[bytes], size: int) -> Iterator[list[Told]]:
+def writing(table: Table, keys: list[bytes], size: int) -> Iterator[list[Reported]]:
     """Put and delete keys continuously in the background; yield the list of changes."""
-    written: list[Told] = []
+    written: list[Reported] = []
     is_over = threading.Event()
 
     def write() -> None:
@@ -153,7 +153,7 @@ def test_state_and_all_later_responses_are_exact(
             response = watch.next()
             assert response.resume_token
             known.update((one.key, one.value) for one in response.pairs)
-            known.update(told(one)[1:] for one in response.changes)
+            known.update(reported(one)[1:] for one in response.changes)
             if seen or response.state_end:
                 seen[response.revision] = {key: value for key, value in known.items() if value}
     for revision, found in seen.items():

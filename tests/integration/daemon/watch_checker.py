@@ -8,7 +8,15 @@ from typing import Any
 
 from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import KeyValue
-from tests.integration.daemon.write_log import EVERYTHING, Change, Log, Pair, Selection, Told, apply
+from tests.integration.daemon.write_log import (
+    EVERYTHING,
+    Change,
+    Log,
+    Pair,
+    Reported,
+    Selection,
+    apply,
+)
 
 shown_max = 3  # faults reported per watcher
 
@@ -20,7 +28,7 @@ class Span:
     begin: int
     end: int
     state: dict[bytes, Pair] | None = None  # as of *begin*, if it was sent
-    changes: list[Told] = field(default_factory=list)
+    changes: list[Reported] = field(default_factory=list)
 
 
 class Follower:
@@ -37,7 +45,7 @@ class Follower:
         self._is_first = True  # the next response is the first of a watch
         self._least = 0  # the lowest revision at which the watch may begin
         self._state: dict[bytes, Pair] | None = None  # the initial state, while it is incomplete
-        self._pending: list[Told] = []  # changes of an incomplete revision
+        self._pending: list[Reported] = []  # changes of an incomplete revision
 
     @property
     def newest_only(self) -> bool:
@@ -64,7 +72,7 @@ class Follower:
     def take(self, response: pb.WatchResponse) -> None:
         """Process the next response of a watch."""
         self._note_incarnation(response)
-        changes = [told(change) for change in response.changes]
+        changes = [reported(change) for change in response.changes]
         if response.state_begin:
             self._state, self._pending, self._request.since_revision = {}, [], 0
         if self._state is not None:
@@ -85,7 +93,7 @@ class Follower:
             self._request.incarnation = response.incarnation
 
     def _build(
-        self, state: dict[bytes, Pair], response: pb.WatchResponse, changes: list[Told]
+        self, state: dict[bytes, Pair], response: pb.WatchResponse, changes: list[Reported]
     ) -> None:
         if changes and response.pairs:
             self.faults.append("one response has both pairs and changes")
@@ -103,7 +111,7 @@ class Follower:
             self.faults.append(f"begins at {revision}, after {self._least} was acknowledged")
         self.spans.append(Span(revision, revision, state))
 
-    def _add(self, response: pb.WatchResponse, changes: list[Told]) -> None:
+    def _add(self, response: pb.WatchResponse, changes: list[Reported]) -> None:
         span = self.spans[-1]
         least = self._pending[-1].revision if self._pending else span.end + 1
         revisions = [one.revision for one in changes]
@@ -118,12 +126,12 @@ class Follower:
             self._request.since_revision = response.revision
 
 
-def told(change: pb.Change) -> Told:
+def reported(change: pb.Change) -> Reported:
     """Convert a change from its protobuf form."""
     if not change.HasField("put"):
-        return Told(change.revision, Change(change.deleted, None, change.range_end))
+        return Reported(change.revision, Change(change.deleted, None, change.range_end))
     pair: KeyValue = change.put
-    return Told(pair.mod_revision, Change(pair.key, pair.value), pair.create_revision)
+    return Reported(pair.mod_revision, Change(pair.key, pair.value), pair.create_revision)
 
 
 # Comparing with the log.
@@ -181,7 +189,7 @@ def wrong_pairs(span: Span, expected: dict[bytes, Pair]) -> list[str]:
     ]
 
 
-def first_difference(span: Span, written: list[Told]) -> list[str]:
+def first_difference(span: Span, written: list[Reported]) -> list[str]:
     """Describe the first difference between a span's changes and the log."""
     pairs = enumerate(zip_longest(span.changes, written))
     number = next((number for number, pair in pairs if not is_same(*pair)), None)
@@ -194,7 +202,7 @@ def first_difference(span: Span, written: list[Told]) -> list[str]:
     ]
 
 
-def is_same(sent: Told | None, written: Told | None) -> bool:
+def is_same(sent: Reported | None, written: Reported | None) -> bool:
     """Return whether a received change matches. Its create revision may be omitted."""
     if sent is None or written is None:
         return False

@@ -7,7 +7,7 @@ import grpc
 
 from regatta.pb.regatta_pb2 import WatchRequest, WatchResponse
 
-Told = tuple[int, bytes, bytes | None]  # revision, key, and value or None for a delete
+Reported = tuple[int, bytes, bytes | None]  # revision, key, and value or None for a delete
 
 
 class Watch:
@@ -58,9 +58,9 @@ class Watch:
             responses.append(self.next())
         return responses
 
-    def changes(self, revision: int) -> list[Told]:
+    def changes(self, revision: int) -> list[Reported]:
         """Return the next changes, up to *revision*."""
-        return [told(one) for response in self.until(revision) for one in response.changes]
+        return [reported(one) for response in self.until(revision) for one in response.changes]
 
     def end(self) -> tuple[str, str]:
         """Read until the stream fails, and return the error's code and message."""
@@ -71,7 +71,7 @@ class Watch:
             return self.call.code().name, self.call.details()
 
 
-def told(change: Any) -> Told:
+def reported(change: Any) -> Reported:
     """Return the revision, key and value of a change, omitting create_revision."""
     if change.HasField("put"):
         return change.put.mod_revision, change.put.key, change.put.value

@@ -60,7 +60,7 @@ class Pair(NamedTuple):
     revision: int
 
 
-class Told(NamedTuple):
+class Reported(NamedTuple):
     """A change as watchers receive it. Deletes of absent keys are not reported."""
 
     revision: int
@@ -86,14 +86,14 @@ class Log:
         seen = {write for write in self.writes.values() if has_value(write)}
         self._in_doubt = [write for write in known.in_doubt if write not in seen]
 
-    def find(self, revision: int, told: Write) -> None:
+    def find(self, revision: int, reported: Write) -> None:
         """Resolve a write in doubt if it matches the changes that a watcher received.
 
         All writes must be resolved before the log is read.
         """
         if revision in self.writes:
             return
-        wanted = {change for change in told if change.value is not None} or set(told)
+        wanted = {change for change in reported if change.value is not None} or set(reported)
         for write in self._in_doubt:
             if wanted & set(write):
                 self.writes[revision] = write
@@ -101,42 +101,46 @@ class Log:
                 return
 
     @cached_property
-    def _changes(self) -> list[Told]:
+    def _changes(self) -> list[Reported]:
         table: dict[bytes, Pair] = {}
         return [
-            told
+            reported
             for revision in sorted(self.writes)
             for change in self.writes[revision]
-            for told in apply(table, change, revision)
+            for reported in apply(table, change, revision)
         ]
 
-    def changes(self, selection: Selection, after: int = 0, last: int | None = None) -> list[Told]:
+    def changes(
+        self, selection: Selection, after: int = 0, last: int | None = None
+    ) -> list[Reported]:
         """Return the selected changes with revisions in (after, last], in order."""
         begin = bisect_right(self._changes, after, key=revision_of)
         end = None if last is None else bisect_right(self._changes, last, key=revision_of)
-        return [told for told in self._changes[begin:end] if selection.has(told.change.key)]
+        return [
+            reported for reported in self._changes[begin:end] if selection.has(reported.change.key)
+        ]
 
     def state(self, selection: Selection, revision: int) -> dict[bytes, Pair]:
         """Return the selected keys and their values as of a revision."""
         table: dict[bytes, Pair] = {}
-        for told in self.changes(selection, last=revision):
-            apply(table, told.change, told.revision)
+        for reported in self.changes(selection, last=revision):
+            apply(table, reported.change, reported.revision)
         return table
 
-    def superseded(self, selection: Selection) -> set[Told]:
+    def superseded(self, selection: Selection) -> set[Reported]:
         """Return the changes of keys that were written or deleted again later."""
-        last: dict[bytes, Told] = {}
+        last: dict[bytes, Reported] = {}
         found = set()
-        for told in self.changes(selection):
-            if told.change.key in last:
-                found.add(last[told.change.key])
-            last[told.change.key] = told
+        for reported in self.changes(selection):
+            if reported.change.key in last:
+                found.add(last[reported.change.key])
+            last[reported.change.key] = reported
         return found
 
 
-def revision_of(told: Told) -> int:
+def revision_of(reported: Reported) -> int:
     """Return the revision of a change."""
-    return told.revision
+    return reported.revision
 
 
 def has_value(write: Write) -> bool:
@@ -144,15 +148,15 @@ def has_value(write: Write) -> bool:
     return any(change.value is not None for change in write)
 
 
-def apply(table: dict[bytes, Pair], change: Change, revision: int) -> list[Told]:
+def apply(table: dict[bytes, Pair], change: Change, revision: int) -> list[Reported]:
     """Apply a change to a table; return the changes that watchers receive."""
     if change.value is not None:
         old = table.get(change.key)
         created = revision if old is None else old.create_revision
         table[change.key] = Pair(change.value, created, revision)
-        return [Told(revision, change, created)]
+        return [Reported(revision, change, created)]
     gone = Selection(change.key, change.range_end)
     keys = sorted(filter(gone.has, table))
     for key in keys:
         del table[key]
-    return [Told(revision, Change(key)) for key in keys]
+    return [Reported(revision, Change(key)) for key in keys]

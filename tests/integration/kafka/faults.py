@@ -88,17 +88,17 @@ class TopicDaemon(Daemon):
         """Consume *topics* from the broker at *address*, in a group named after the first topic."""
         directory.mkdir(parents=True, exist_ok=True)
         self.group_id = f"group-of-{topics[0]}"
-        told = (
+        reported = (
             f"--kafka.brokers={address}",
             f"--kafka.group-id={self.group_id}",
             f"--kafka.topics={','.join(topics)}",
         )
-        super().__init__(directory, certificate, *told, *SESSION_FLAGS, *flags)
-        self._told_before = 0  # length of the log before the last launch
+        super().__init__(directory, certificate, *reported, *SESSION_FLAGS, *flags)
+        self._reported_before = 0  # length of the log before the last launch
 
     def launch(self) -> None:
         """Start the process without waiting for anything."""
-        self._told_before = len(self.stderr)
+        self._reported_before = len(self.stderr)
         super().launch()
 
     def table(self, name: str) -> dict[bytes, bytes]:
@@ -116,7 +116,7 @@ class TopicDaemon(Daemon):
     def wait_until_assigned(self) -> None:
         """Wait until the most recently launched process has been assigned partitions."""
         wait_until(
-            lambda: "reading partitions" in self.stderr[self._told_before :],
+            lambda: "reading partitions" in self.stderr[self._reported_before :],
             lambda: self.stderr,
         )
 

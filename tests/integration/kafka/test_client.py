@@ -85,19 +85,19 @@ def cluster() -> MockCluster:
 
 
 def test_consumer_reads_committed_records_and_disables_auto_commit() -> None:
-    told = properties()
-    assert told["bootstrap.servers"] == NOBODY
-    assert told["group.id"] == "group"
-    assert told["isolation.level"] == "read_committed"
-    assert told["enable.auto.commit"] == told["enable.auto.offset.store"] == "false"
-    assert told["auto.offset.reset"] == "error"
-    assert told["allow.auto.create.topics"] == "false"
-    assert "security.protocol" not in told
+    reported = properties()
+    assert reported["bootstrap.servers"] == NOBODY
+    assert reported["group.id"] == "group"
+    assert reported["isolation.level"] == "read_committed"
+    assert reported["enable.auto.commit"] == reported["enable.auto.offset.store"] == "false"
+    assert reported["auto.offset.reset"] == "error"
+    assert reported["allow.auto.create.topics"] == "false"
+    assert "security.protocol" not in reported
 
 
 def test_brokers_are_joined_into_one_list() -> None:
-    told = client_properties(["a:1", "[::1]:2"], "group", 10.0, None, {})
-    assert told["bootstrap.servers"] == "a:1,[::1]:2"
+    reported = client_properties(["a:1", "[::1]:2"], "group", 10.0, None, {})
+    assert reported["bootstrap.servers"] == "a:1,[::1]:2"
 
 
 @pytest.mark.parametrize(
@@ -109,29 +109,31 @@ def test_statistics_cannot_be_turned_off(given: str, used: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("timeout_s", "told"),
+    ("timeout_s", "expected"),
     [(10.0, "10000"), (1.5, "1500"), (0.3, "1000"), (1e-9, "1000"), (1e9, "2147483647")],
 )
-def test_connection_timeout_is_clamped_to_librdkafka_limits(timeout_s: float, told: str) -> None:
+def test_connection_timeout_is_clamped_to_librdkafka_limits(
+    timeout_s: float, expected: str
+) -> None:
     found = properties(timeout_s=timeout_s)
-    assert found["socket.connection.setup.timeout.ms"] == told
+    assert found["socket.connection.setup.timeout.ms"] == expected
     check_client(found, {})
 
 
 def test_user_property_overrides_default_but_not_fixed_property() -> None:
-    told = properties(isolation_level="read_uncommitted", client_id="me", auto_offset_reset="x")
-    assert told["isolation.level"] == "read_uncommitted"
-    assert told["client.id"] == "me"
-    assert told["auto.offset.reset"] == "error"
+    reported = properties(isolation_level="read_uncommitted", client_id="me", auto_offset_reset="x")
+    assert reported["isolation.level"] == "read_uncommitted"
+    assert reported["client.id"] == "me"
+    assert reported["auto.offset.reset"] == "error"
 
 
 def test_tls_verifies_chain_but_not_host_name(files: TlsFiles) -> None:
-    told = properties(tls=files)
-    assert told["security.protocol"] == "ssl"
-    assert told["ssl.ca.location"] == str(files.ca)
-    assert told["ssl.endpoint.identification.algorithm"] == "none"
-    assert "enable.ssl.certificate.verification" not in told  # it is on by default
-    check_client(told, {})
+    reported = properties(tls=files)
+    assert reported["security.protocol"] == "ssl"
+    assert reported["ssl.ca.location"] == str(files.ca)
+    assert reported["ssl.endpoint.identification.algorithm"] == "none"
+    assert "enable.ssl.certificate.verification" not in reported  # it is on by default
+    check_client(reported, {})
 
 
 def test_warning_if_brokers_are_not_verified(files: TlsFiles) -> None:
@@ -278,16 +280,16 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("impatient")
 def test_waiting_ends_when_every_topic_has_partition(cluster: MockCluster) -> None:
-    told: list[str] = []
+    reported: list[str] = []
 
     async def scene() -> None:
-        found = wait_for_topics(properties(cluster.address), ["a", "b"], told.append)
+        found = wait_for_topics(properties(cluster.address), ["a", "b"], reported.append)
         waiting = asyncio.create_task(found)
-        await wait_until_async(lambda: len(told) >= 3)
-        assert set(told) == {"waiting for a partition of a, b"}
+        await wait_until_async(lambda: len(reported) >= 3)
+        assert set(reported) == {"waiting for a partition of a, b"}
         assert topics_of(cluster) == set()  # asking creates nothing
         cluster.produce("b", [(b"key", b"value")])
-        await wait_until_async(lambda: told[-1] == "waiting for a partition of a")
+        await wait_until_async(lambda: reported[-1] == "waiting for a partition of a")
         assert not waiting.done()
         cluster.produce("a", [(b"key", b"value")])
         await waiting
@@ -323,17 +325,19 @@ def test_existing_topics_are_found_by_first_request(
 
 
 def test_waiting_reports_why_no_broker_responds() -> None:
-    told: list[str] = []
+    reported: list[str] = []
 
     async def scene() -> None:
-        waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], told.append))
-        await wait_until_async(lambda: any("Connection refused" in line for line in told))
+        waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], reported.append))
+        await wait_until_async(lambda: any("Connection refused" in line for line in reported))
         waiting.cancel()
 
     asyncio.run(scene())
-    assert told[0] == "waiting for a partition of a"
-    assert told[-1].startswith("waiting for a partition of a: 127.0.0.1:1/bootstrap: Connect to ")
-    assert "Connection refused" in told[-1]
+    assert reported[0] == "waiting for a partition of a"
+    assert reported[-1].startswith(
+        "waiting for a partition of a: 127.0.0.1:1/bootstrap: Connect to "
+    )
+    assert "Connection refused" in reported[-1]
 
 
 def test_waiting_stops_immediately_when_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -274,7 +274,7 @@ TRUNCATED = (
 def test_out_of_range_position_moves_to_available_offset(
     problem: str, oldest: int, end: int, position: int, text: str
 ) -> None:
-    found, told = next_position(problem, 100, oldest, end)
+    found, reported = next_position(problem, 100, oldest, end)
     assert found == position
-    assert text in told
-    assert bool(text) == bool(told)
+    assert text in reported
+    assert bool(text) == bool(reported)

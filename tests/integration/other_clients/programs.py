@@ -94,14 +94,14 @@ def call_nodes(client: Sequence[str], nodes: Sequence[Daemon], **settings: objec
 
     *settings* become the environment variables listed in main.go, such as token="secret".
     """
-    told = {
+    reported = {
         "addresses": ",".join(f"localhost:{node.port}" for node in nodes),
         "ca": nodes[0].certificate.certificate_path,
         **settings,
     }
     # Make the Go client log connections that a node has closed.
     environment = {"GRPC_GO_LOG_SEVERITY_LEVEL": "error"}
-    environment |= {f"REGATTA_{name.upper()}": str(value) for name, value in told.items()}
+    environment |= {f"REGATTA_{name.upper()}": str(value) for name, value in reported.items()}
     done = subprocess.run(
         client,
         env=os.environ | environment,

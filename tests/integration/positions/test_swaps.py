@@ -119,10 +119,12 @@ def test_position_after_swap_is_valid_for_all_keys(
 ) -> None:
     responses = stream(site, chain[0], table=table.name, **OUTSIDE)
     first, revision = next(responses), swap(table)
-    told = next(responses)
-    assert told.revision == revision
-    assert told.incarnation not in (b"", first.incarnation)
-    assert next(stream(site, chain[0], table=table.name, **position_in(told))).revision == revision
+    reported = next(responses)
+    assert reported.revision == revision
+    assert reported.incarnation not in (b"", first.incarnation)
+    assert (
+        next(stream(site, chain[0], table=table.name, **position_in(reported))).revision == revision
+    )
 
 
 @pytest.mark.parametrize("distance", [1, 2, 5000])

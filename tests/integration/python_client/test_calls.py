@@ -51,7 +51,7 @@ class Joined:
         return [event for event in self.events if type(event) is kind]
 
 
-def told(call: Call) -> tuple[str, str]:
+def reported(call: Call) -> tuple[str, str]:
     error = error_of_call(call, "")
     return error.code, error.text
 
@@ -103,7 +103,7 @@ def test_invalid_response_fails_only_its_call(body: bytes, trailers: list, code:
     joined.respond(body, trailers)
     joined.respond(frame(b"right"), stream=3)
     assert (wrong.response, right.response) == (None, b"right")
-    assert (told(wrong)[0], text in told(wrong)[1]) == (code, True)
+    assert (reported(wrong)[0], text in reported(wrong)[1]) == (code, True)
 
 
 @pytest.mark.parametrize(
@@ -115,7 +115,7 @@ def test_proxy_error_page_is_mapped_by_http_status(status: int, code: str) -> No
     joined.server.send_response(1, [(b":status", b"%d" % status)])
     joined.server.send_data(1, b"<html></html>", end_stream=True)
     joined.move()
-    assert (told(call)[0], f"(HTTP {status})" in told(call)[1]) == (code, True)
+    assert (reported(call)[0], f"(HTTP {status})" in reported(call)[1]) == (code, True)
 
 
 @pytest.mark.parametrize("error", [0, 2, REFUSED_STREAM, CANCEL, ENHANCE_YOUR_CALM])
@@ -124,7 +124,7 @@ def test_reset_stream_is_retryable_only_if_refused_before_fully_sent(error: int)
     whole, part = (joined.session.begin("/test/Call", bytes(size), 1.0, ()) for size in (5, 6))
     joined.session.output(1 << 20)
     joined.session.receive(reset(error)(1) + reset(error)(3))
-    assert told(whole)[0] == told(part)[0] == "UNAVAILABLE"
+    assert reported(whole)[0] == reported(part)[0] == "UNAVAILABLE"
     assert (whole.is_refused, part.is_refused) == (False, error == REFUSED_STREAM)
     assert isinstance(error_of_call(part, ""), NoConnection) == part.is_refused
 
@@ -139,7 +139,7 @@ def test_goaway_separates_unaccepted_calls_from_calls_in_doubt() -> None:
     assert (taken.code, joined.session.finished) == (-1, False)
     joined.session.close()
     assert not taken.is_refused
-    assert "the connection was lost" in told(taken)[1]
+    assert "the connection was lost" in reported(taken)[1]
 
 
 def test_call_is_in_doubt_once_fully_sent() -> None:
@@ -158,7 +158,7 @@ def test_call_cancelled_before_sending_is_never_sent() -> None:
         joined.session.cancel(call, 4, b"late")
     joined.begin(b"third")
     assert [one.data[5:] for one in joined.seen(ngh2.DataReceived)] == [b"first", b"third"]
-    assert told(first) == told(second) == ("DEADLINE_EXCEEDED", "late")
+    assert reported(first) == reported(second) == ("DEADLINE_EXCEEDED", "late")
 
 
 texts = st.binary(max_size=3) | st.sampled_from([bytes(size) for size in (120, 124, 128, 20_000)])

@@ -69,7 +69,7 @@ def test_reads_continue_and_no_write_is_duplicated_when_leader_is_killed(
             for writer in writers:
                 writer.join()
         found = {pair.key: pair for pair in table.scan() if pair.key != b"first"}
-    assert {key for key, is_told in written.items() if is_told} <= found.keys()
+    assert {key for key, is_reported in written.items() if is_reported} <= found.keys()
     assert list(written.values()).count(False) <= len(writers)
     # A duplicated write would have a mod_revision above its create_revision.
     assert all(pair.create_revision == pair.mod_revision for pair in found.values())

@@ -11,7 +11,7 @@ from regatta.tables.watch.resume_tokens import parse_token
 from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.integration.daemon.overrides import override_limits
-from tests.integration.daemon.watches import Watch, told
+from tests.integration.daemon.watches import Watch, reported
 from tests.integration.replication.clusters import (
     Site,
     problem_of,
@@ -123,7 +123,7 @@ def test_partial_revision_resumes_on_follower_unless_lost_in_promotion(site: Sit
     def assert_resumes() -> None:
         for before, part in pairwise(parts):
             response = resume(site, edge, "table", before.resume_token)
-            assert list(map(told, response.changes)) == list(map(told, part.changes))
+            assert list(map(reported, response.changes)) == list(map(reported, part.changes))
 
     assert_resumes()
     core.kill_9()

@@ -27,13 +27,13 @@ class Read:
 
     def __init__(self, table: bytes) -> None:
         self.message = RangeRequest(table=table, key=KEY, linearizable=True).SerializeToString()
-        self.told: list[RegattaError | None] = []
+        self.reported: list[RegattaError | None] = []
 
     def begin(self) -> None:
-        self.told.append(None)
+        self.reported.append(None)
 
     def fail(self, error: RegattaError) -> None:
-        self.told.append(error)
+        self.reported.append(error)
 
 
 def reads_of(node: Daemon) -> int:
@@ -65,7 +65,7 @@ def test_one_request_confirms_all_reads_of_one_loop_iteration(tmp_path: Path) ->
         reads = [Read(TABLE) for _ in range(100)]
         for read in reads:
             confirmer.add(1, cast("SessionRead", read))
-        await wait_until_async(lambda: all(read.told for read in reads))
+        await wait_until_async(lambda: all(read.reported for read in reads))
         confirmer.close()
         return reads
 
@@ -73,11 +73,11 @@ def test_one_request_confirms_all_reads_of_one_loop_iteration(tmp_path: Path) ->
         with nodes[1].channel() as channel:
             KV(channel).put(PutRequest(table=TABLE, key=KEY, value=b"1"), timeout=TIMEOUT_S)
         before = reads_of(nodes[1])
-        assert all(read.told == [None] for read in asyncio.run(confirm(nodes[1])))
+        assert all(read.reported == [None] for read in asyncio.run(confirm(nodes[1])))
         assert reads_of(nodes[1]) == before + 1
         for node in (nodes[0], nodes[2]):
             node.kill_9()
-        told = [error for read in asyncio.run(confirm(nodes[1])) for error in read.told]
-        assert {error.code for error in told if error is not None} == {
+        reported = [error for read in asyncio.run(confirm(nodes[1])) for error in read.reported]
+        assert {error.code for error in reported if error is not None} == {
             grpc.StatusCode.UNAVAILABLE.value[0]  # the table has no leader
         }

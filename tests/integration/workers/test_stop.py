@@ -39,7 +39,7 @@ class Client:
         self.connection = connection
         self.put = self.begin(b"/regatta.v1.KV/Put", PUT[:-1], end=False)
         self.watch = self.begin(b"/grpc.health.v1.Health/Watch", WATCH, end=True)
-        self.told = b""  # received by the health watch
+        self.reported = b""  # received by the health watch
         self.is_sent_away = False
         self.ended: dict[int, bytes] = {}  # statuses by stream
 
@@ -61,7 +61,7 @@ class Client:
         for event in client.events():
             match event:
                 case ngh2.DataReceived(self.watch, data):
-                    self.told += data
+                    self.reported += data
                 case ngh2.GoAwayReceived():
                     self.is_sent_away = True
                 case ngh2.TrailersReceived(stream, pairs) | ngh2.ResponseReceived(stream, pairs):
@@ -73,7 +73,7 @@ def clients(node: Node) -> list[Client]:
     """Return one client of the node, and one of each of its processes."""
     found = [Client(connection) for connection in node.connections().values()]
     for client in found:
-        while client.told != frame(STATUS(status=STATUS.SERVING).SerializeToString()):
+        while client.reported != frame(STATUS(status=STATUS.SERVING).SerializeToString()):
             client.exchange()
     return found
 
@@ -84,7 +84,9 @@ def test_all_clients_are_notified_immediately_and_calls_finish(node: Node) -> No
     for client in found:
         while not client.is_sent_away or client.watch not in client.ended:
             client.exchange()
-        assert client.told.endswith(frame(STATUS(status=STATUS.NOT_SERVING).SerializeToString()))
+        assert client.reported.endswith(
+            frame(STATUS(status=STATUS.NOT_SERVING).SerializeToString())
+        )
     for path in ("/healthz", "/readyz"):
         response = fetch(node, path)
         assert (response.status, response.body) == (503, b"the node is stopping\n")

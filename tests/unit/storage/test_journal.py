@@ -190,7 +190,7 @@ def make_newer(journal_path: Path) -> None:
         file.write(newer)
 
 
-def tell_of(page_count: int) -> Callable[[Path], None]:
+def claim_pages(page_count: int) -> Callable[[Path], None]:
     """Return a function that sets the page count in a journal's header."""
 
     def change(journal_path: Path) -> None:
@@ -202,10 +202,10 @@ def tell_of(page_count: int) -> Callable[[Path], None]:
 
 
 @pytest.mark.parametrize(
-    ("damage", "told"),
+    ("damage", "expected"),
     [
-        (tell_of(0), "is damaged: invalid page count 0"),
-        (tell_of(2**64 - 1), "is damaged: invalid page count 18446744073709551615"),
+        (claim_pages(0), "is damaged: invalid page count 0"),
+        (claim_pages(2**64 - 1), "is damaged: invalid page count 18446744073709551615"),
         (Path.unlink, "is missing"),
         (cut, "is truncated"),
         (exchange, "belongs to another log"),
@@ -213,12 +213,12 @@ def tell_of(page_count: int) -> Callable[[Path], None]:
     ],
 )
 def test_invalid_or_foreign_journal_is_rejected(
-    path: Path, tmp_path: Path, damage: Callable[[Path], None], told: str
+    path: Path, tmp_path: Path, damage: Callable[[Path], None], expected: str
 ) -> None:
     after = tmp_path / "after"
     crashed(path, after, 2)
     damage(after / "journal")
-    with pytest.raises(StartError, match=told) as caught:
+    with pytest.raises(StartError, match=expected) as caught:
         found(after, {})
     assert caught.value.remedy
 

@@ -174,29 +174,29 @@ def test_positions_are_separate_per_topic_and_table(path: Path) -> None:
 
 def test_topic_id_is_kept_until_replaced(applier: Applier) -> None:
     ids = [b"", b"first", b"", b"s" * 64, b"third"]
-    told = []
+    reported = []
     for offset, topic_id in enumerate(ids):
         where = source(offset, offset + 1, topic_id=topic_id)
         assert applier.apply(sequence(source=where)) == [DONE]
-        told.append(positions(applier)[0].topic_id)
-    assert told == [b"", b"first", b"first", b"s" * 64, b"third"]
+        reported.append(positions(applier)[0].topic_id)
+    assert reported == [b"", b"first", b"first", b"s" * 64, b"third"]
 
 
 def test_leader_epoch_is_taken_from_last_record(applier: Applier) -> None:
     epochs = [None, 0, 7, None, 2**31 - 1]
-    told = []
+    reported = []
     for offset, epoch in enumerate(epochs):
         applier.apply(sequence(source=source(offset, offset + 1, leader_epoch=epoch)))
-        told.append(positions(applier)[0].leader_epoch)
-    assert told == [-1, 0, 7, -1, 2**31 - 1]
+        reported.append(positions(applier)[0].leader_epoch)
+    assert reported == [-1, 0, 7, -1, 2**31 - 1]
 
 
 def test_complete_time_never_decreases(applier: Applier) -> None:
-    told = []
+    reported = []
     for offset, time_ms in enumerate([0, 5_000, 0, 4_000, 6_000]):
         applier.apply(sequence(source=source(offset, offset + 1, complete_ms=time_ms)))
-        told.append(positions(applier)[0].complete_ms)
-    assert told == [0, 5_000, 5_000, 5_000, 6_000]
+        reported.append(positions(applier)[0].complete_ms)
+    assert reported == [0, 5_000, 5_000, 5_000, 6_000]
 
 
 def test_ttl_is_kept_unless_source_sets_one(applier: Applier) -> None:

@@ -49,7 +49,7 @@ class AsyncNodes:
         # Tables that this client may write but not read, so its writes are sent without a guard.
         self.unreadable_until_s: dict[bytes, float] = {}
         self._begin()
-        forks.tell(self)
+        forks.register(self)
 
     def _begin(self) -> None:
         addresses = self._settings.addresses

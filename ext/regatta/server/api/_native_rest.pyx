@@ -156,18 +156,18 @@ cdef class NativeRest(NativeHandler):
                          const char *text) noexcept nogil:
         global response_body
         cdef Slice encoded = Slice(message, size)
-        cdef bint tells_revision = code == 0 and stream.route in (GET_KEY, GET_LIST)
+        cdef bint reports_revision = code == 0 and stream.route in (GET_KEY, GET_LIST)
         cdef int outcome
         response_body.size = 0
         if code == 0 and stream.route_options & ONE_KEY and not has_field(encoded, COUNT):
-            code, text, tells_revision = KEY_IS_MISSING, NO_KEY, True
+            code, text, reports_revision = KEY_IS_MISSING, NO_KEY, True
         if code != 0:
             outcome = write_error(stream, code, text)
         elif stream.route == GET_KEY:
             outcome = self.write_value(stream, encoded)
         else:
             outcome = self.write_json(stream, encoded)
-        if (outcome < 0 or (tells_revision and add_read_revision(stream, encoded) < 0)
+        if (outcome < 0 or (reports_revision and add_read_revision(stream, encoded) < 0)
                 or (stream.route >= GET_KEY
                     and add_resource_headers(stream, stream.route == GET_LIST) < 0)
                 or (outcome != NOT_MODIFIED

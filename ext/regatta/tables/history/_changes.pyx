@@ -22,7 +22,7 @@ from regatta.storage._log_reader cimport (
 from regatta.storage._outcomes cimport OutcomeReader, outcomes_begin, outcomes_end, outcomes_next
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport TABLE_ID_SIZE, USER_KEY_MAX, is_lease_key
-from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Sink, tell_entry
+from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Sink, report_entry
 from regatta.storage._scan cimport compare_bytes
 from regatta.storage._writer_thread cimport BatchWriter
 from regatta.tables.history._event_details cimport (
@@ -421,8 +421,8 @@ cdef int _take_entry(Encoding *encoding, uint64_t index, int kind, Slice command
     cdef Slice marks, deletions
     cdef int code = outcomes_next(&encoding.outcomes, index, &marks, &deletions)
     if code == 0:
-        code = tell_entry(&encoding.sink, encoding.is_followed, index + encoding.revision_offset, kind,
-                          command, marks, deletions)
+        code = report_entry(&encoding.sink, encoding.is_followed, index + encoding.revision_offset,
+                            kind, command, marks, deletions)
     if code == 0:
         encoding.index = index
         code = _complete_revision(encoding)

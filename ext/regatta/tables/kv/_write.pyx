@@ -51,7 +51,7 @@ cdef const char *INCREMENT_PATH = "/regatta.v1.KV/Increment"
 cdef const char *WITH_TTL_PATH = "/regatta.v1.KV/IncrementWithTtl"
 cdef bytes too_busy = TOO_BUSY.encode()
 cdef bytes too_late = DEADLINE_PASSED.encode()
-cdef bytes too_late_to_tell = DEADLINE_PASSED_IN_WRITE.encode()
+cdef bytes deadline_passed_in_write = DEADLINE_PASSED_IN_WRITE.encode()
 cdef const char *NO_MEMORY = "out of memory for the response: the write has taken effect"
 cdef int OK = Code.OK
 cdef int CANCELLED = Code.CANCELLED
@@ -194,7 +194,7 @@ cdef class SessionWrite(PendingWrite):
         if self.deadline_ns > time_ns:
             return WAITS
         self.end(NULL, 0, DROPPED if is_dropped else DEADLINE_EXCEEDED,
-                 PyBytes_AS_STRING(too_late if is_dropped else too_late_to_tell))
+                 PyBytes_AS_STRING(too_late if is_dropped else deadline_passed_in_write))
         return OVER
 
     cdef void end(self, const uint8_t *response, size_t size, int code, const char *text) noexcept:

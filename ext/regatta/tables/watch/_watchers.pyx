@@ -37,7 +37,7 @@ from regatta.storage._env cimport Environment
 from regatta.storage._outcomes cimport History, OutcomeReader, history_load, outcomes_begin, outcomes_end, outcomes_next
 from regatta.storage._put_notes cimport PutNote
 from regatta.storage._read_snapshot cimport ReadSnapshot
-from regatta.storage._replay cimport Sink, tell_entry
+from regatta.storage._replay cimport Sink, report_entry
 from regatta.tables.history._changes cimport (
     ENDING_BYTES_MAX, Selection, delete_append, ending_write, previous_size, put_append,
     select_range,
@@ -80,8 +80,8 @@ cdef struct Watcher:
     uint64_t position           # position in its feed
     uint64_t revision           # everything up to this revision was sent; see also Feed.before
     int64_t begun_ns            # when its RPC began
-    int64_t told_ns             # when the last progress response was sent
-    bint has_news               # changes were sent since told_ns
+    int64_t reported_ns         # when the last progress response was sent
+    bint has_news               # changes were sent since reported_ns
 
 cdef struct Delivery:           # state for distributing the changes of log entries to feeds
     Sink sink
@@ -166,7 +166,7 @@ cdef class Watchers:
 
     def add(self, Call call not None, object options not None, bytes key not None,
             bytes range_end not None, *, bint keys_only, uint64_t interval_ms, int64_t begun_ns,
-            int64_t told_ns, bint prev_kv=False, bint every_key=False):
+            int64_t reported_ns, bint prev_kv=False, bint every_key=False):
         cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only, prev_kv, every_key]
         cdef Streams streams = call.streams
         cdef Watcher *watcher
@@ -186,7 +186,7 @@ cdef class Watchers:
         options = self.options.setdefault(options, options)
         watcher.options = <PyObject *>options
         watcher.feed, watcher.position, watcher.revision = feed, feed_end(feed), self.revision
-        watcher.begun_ns, watcher.told_ns = begun_ns, told_ns
+        watcher.begun_ns, watcher.reported_ns = begun_ns, reported_ns
         link_init(&watcher.link, watcher)
         link_init(&watcher.progress, watcher)
         link_append(&feed.watchers, &watcher.link)
@@ -299,10 +299,10 @@ cdef class Watchers:
             return None
         watcher = <Watcher *>self.ready.after.owner
         options, selected = <object>watcher.options, <object>watcher.selected
-        revision, begun_ns, told_ns = watcher.revision, watcher.begun_ns, watcher.told_ns
+        revision, begun_ns, reported_ns = watcher.revision, watcher.begun_ns, watcher.reported_ns
         call = take_stream(<Streams>watcher.streams, &watcher.source)
         self.remove(watcher)
-        return call, options, selected, revision, begun_ns, told_ns
+        return call, options, selected, revision, begun_ns, reported_ns
 
     def release(self):
         cdef size_t i
@@ -448,11 +448,11 @@ cdef class Watchers:
         cdef int i
         for i in range(INTERVALS):
             if not link_alone(&self.intervals[i]):
-                first_ns = (<Watcher *>self.intervals[i].after.owner).told_ns + interval_ns(i)
+                first_ns = (<Watcher *>self.intervals[i].after.owner).reported_ns + interval_ns(i)
                 due_ns = min(due_ns, first_ns) if due_ns else first_ns
         return (due_ns - clock_ns()) / 1e9 if due_ns else None
 
-    def tell_progress(self, uint64_t lag_ms, origin_lag_ms=None):
+    def report_progress(self, uint64_t lag_ms, origin_lag_ms=None):
         cdef uint8_t[PROGRESS_BYTES_MAX] message
         cdef uint8_t *at = ending_write(message + PREFIX_BYTES, self.feeds.incarnation, self.revision, 0,
                                         self.written_ms)
@@ -471,7 +471,7 @@ cdef class Watchers:
         for i in range(INTERVALS):
             while left and not link_alone(&self.intervals[i]):
                 watcher = <Watcher *>self.intervals[i].after.owner
-                if watcher.told_ns + interval_ns(i) > time_ns:
+                if watcher.reported_ns + interval_ns(i) > time_ns:
                     break
                 left -= 1
                 if not self.flush(watcher):
@@ -481,7 +481,7 @@ cdef class Watchers:
                 if watcher.has_news or unsent_bytes(&watcher.source) == 0:
                     (<Streams>watcher.streams).push(&watcher.source, message, size)
                     self.counts.sent += 1
-                watcher.told_ns, watcher.has_news = time_ns, False
+                watcher.reported_ns, watcher.has_news = time_ns, False
                 link_remove(&watcher.progress)
                 link_append(&self.intervals[i], &watcher.progress)
 
@@ -539,8 +539,8 @@ cdef int add_entry(Delivery *delivery, OutcomeReader *outcomes, Entry entry,
         return code
     if entry.kind == 0 and replaces_table(command):
         return TABLE_REPLACED
-    return tell_entry(&delivery.sink, is_followed, entry.index + revision_offset, entry.kind, command,
-                      marks, deletions)
+    return report_entry(&delivery.sink, is_followed, entry.index + revision_offset, entry.kind,
+                        command, marks, deletions)
 
 
 cdef int take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:

@@ -49,7 +49,7 @@ async function showValue(state, key) {
     const isOld = state.revision && !error.status; // the page already shows that contact is lost
     if (state.key !== key || state.history || isOld) return;
     showEnd(state, 0);
-    if (error.status === 404 && isRead(state)) tellNews(state, "was deleted");
+    if (error.status === 404 && isRead(state)) showNews(state, "was deleted");
     else
       fill(panes.value, bar(table, key), state.status, drawDeletion(state) ?? note(error.message, "problem"));
     return;
@@ -57,7 +57,7 @@ async function showValue(state, key) {
   if (state.key !== key || state.history) return; // something else was selected in the meantime
   showEnd(state, pair.deadline_ms);
   if (state.revision === pair.mod_revision) return; // unchanged
-  if (isRead(state)) return tellNews(state, "changed", () => openKey(state, key));
+  if (isRead(state)) return showNews(state, "changed", () => openKey(state, key));
   const isNews = state.revision > 0;
   state.revision = pair.mod_revision;
   const value = fromBase64(pair.value);
@@ -81,7 +81,7 @@ async function showValue(state, key) {
     commandChoice(state, key),
     state.news,
   );
-  if (isNews) tellNews(state, "changed");
+  if (isNews) showNews(state, "changed");
 }
 
 // Shows the expiry time (0 for none). Browse reloads the key at that time, since renewals send no event.
@@ -104,7 +104,7 @@ function isRead({ panes, revision }) {
 }
 
 // Shows a notice below the value that it was changed or deleted. *show*, if given, displays the new value.
-function tellNews(state, what, show) {
+function showNews(state, what, show) {
   const button = show && h("button", { type: "button", onclick: show }, "Show it");
   state.news.replaceChildren(`This key ${what} at ${time(new Date())}.`, button ?? "");
   state.onnews?.(what);

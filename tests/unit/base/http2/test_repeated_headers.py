@@ -35,8 +35,8 @@ def callers(echo, *blocks: bytes) -> list[bytes | str]:
     for head, body in zip(frames[1::2], frames[2::2], strict=True):
         session.receive(head.encode() + body.encode())
         for one in parse_frames(b"".join(iter(lambda: session.output(1 << 20), b"")))[0]:
-            told = {DATA: one.payload[5:], RST_STREAM: "reset", GOAWAY: "closed"}
-            found += [told[one.kind]] if one.kind in told else []
+            reported = {DATA: one.payload[5:], RST_STREAM: "reset", GOAWAY: "closed"}
+            found += [reported[one.kind]] if one.kind in reported else []
         found += ["Python" for _ in left]
         left.clear()
     session.close()

@@ -80,7 +80,9 @@ THIRD = b"directories of 4"
 OWN = Identity(7, 1, b"directories of 1", b"a first run of 1")
 
 
-def told(node: int, directory_id: bytes, own: bytes, index: int = 9, cluster: int = 7) -> Handshake:
+def reported(
+    node: int, directory_id: bytes, own: bytes, index: int = 9, cluster: int = 7
+) -> Handshake:
     """Return a handshake that lists nodes 1, 3 and 4, with directory id *own* for node 1."""
     known = {1: own, 3: SECOND, 4: THIRD}
     members = Members(members=[Member(id=one, directory_id=id) for one, id in known.items()])
@@ -98,7 +100,7 @@ def known_before(place: Path, *peers: int) -> tuple[Identity, KnownPeers]:
 
 def test_newer_member_list_from_peer_is_adopted(tmp_path: Path) -> None:
     own, known = known_before(tmp_path, 2, 3)
-    known.check(own, told(3, SECOND, OWN.directory_id))
+    known.check(own, reported(3, SECOND, OWN.directory_id))
     assert (own.members_as_of, known.directories) == (9, {3: SECOND, 4: THIRD})
     known.update_members(own, 7, Members(members=[Member(id=2)]))  # catching up on an older entry
     assert known.directories.keys() == {3, 4}
@@ -111,15 +113,15 @@ def test_newer_member_list_from_peer_is_adopted(tmp_path: Path) -> None:
 def test_unknown_node_must_prove_membership(tmp_path: Path) -> None:
     own, known = known_before(tmp_path, 2)
     for unknown in (
-        told(4, THIRD, b"other directories"),  # its node 1 is a different node
-        told(4, THIRD, b""),
-        told(4, THIRD, OWN.directory_id, cluster=8),
-        told(4, THIRD, OWN.directory_id, index=4),  # it has since been removed
+        reported(4, THIRD, b"other directories"),  # its node 1 is a different node
+        reported(4, THIRD, b""),
+        reported(4, THIRD, OWN.directory_id, cluster=8),
+        reported(4, THIRD, OWN.directory_id, index=4),  # it has since been removed
     ):
         with pytest.raises(RefusedError):
             known.check(own, unknown)
         assert known.directories.keys() == {2}
-    known.check(own, told(4, THIRD, OWN.directory_id))
+    known.check(own, reported(4, THIRD, OWN.directory_id))
     assert known.directories.keys() == {3, 4}
 
 
@@ -127,5 +129,5 @@ def test_member_list_from_peer_with_changed_directories_is_ignored(tmp_path: Pat
     own, known = known_before(tmp_path, 2, 3)
     known.directories[3] = SECOND
     with pytest.raises(RefusedError, match="other directories than before"):
-        known.check(own, told(3, b"new directories.", OWN.directory_id))
+        known.check(own, reported(3, b"new directories.", OWN.directory_id))
     assert known.directories.keys() == {2, 3}

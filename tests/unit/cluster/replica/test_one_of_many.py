@@ -27,7 +27,7 @@ OTHER = b"other"
 
 
 @pytest.mark.parametrize(
-    ("method", "error", "told"),
+    ("method", "error", "expected"),
     [
         ("propose_batch", ProposalDropped(), Unavailable),
         ("step", StepError("strange"), None),
@@ -40,7 +40,7 @@ def test_error_in_one_group_does_not_affect_others(
     tmp_path: Path,
     method: str,
     error: Exception,
-    told: type[RegattaError] | None,
+    expected: type[RegattaError] | None,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(opening, "Core", FragileCore)
@@ -57,10 +57,10 @@ def test_error_in_one_group_does_not_affect_others(
                 await asyncio.wait_for(propose(engine, good, put(b"key")), TIMEOUT_S)
             ).index == 3
             assert engine.status.failure == ""
-            if told is not None:
-                with pytest.raises(told):
+            if expected is not None:
+                with pytest.raises(expected):
                     await asyncio.wait_for(failing, TIMEOUT_S)
-            if told is Internal:
+            if expected is Internal:
                 with pytest.raises(Internal, match="nothing was written"):
                     await asyncio.wait_for(propose(engine, bad, put(b"later")), TIMEOUT_S)
             else:

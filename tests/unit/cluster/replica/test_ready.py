@@ -44,14 +44,14 @@ class Write(PendingWrite):
 
     def __init__(self, command: bytes = b"command") -> None:
         super().__init__(command, 1)
-        self.told = ""
+        self.reported = ""
 
     def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
-        self.told += "done"
+        self.reported += "done"
         return 0
 
     def fail(self, error: RegattaError) -> int:
-        self.told += str(error)
+        self.reported += str(error)
         return 0
 
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
@@ -207,15 +207,15 @@ def test_next_leader_decides_outcome_of_writes_in_doubt(tmp_path: Path, is_kept:
         index = member.replica.core.last_index
         member.hear(MessageType.HEARTBEAT, 2, 2)
         member.propose(too_late)
-        assert too_late.told == "node 2 leads the table: nothing was written"
-        assert in_the_log.told == ""
+        assert too_late.reported == "node 2 leads the table: nothing was written"
+        assert in_the_log.reported == ""
         before = index if is_kept else index - 1
         entries = [Entry(2, before + 1, 0, b"")]
         member.hear(
             MessageType.APP, 2, 2, index=before, log_term=1, entries=entries, commit=before + 1
         )
         member.finish()
-        assert in_the_log.told == ("done" if is_kept else too_late.told)
+        assert in_the_log.reported == ("done" if is_kept else too_late.reported)
         for backlog in (member.handler.backlog, member.replica.backlog):
             assert (backlog.count, backlog.bytes, backlog.work_us) == (0, 0, 0)
 
@@ -225,10 +225,10 @@ def test_write_waits_while_there_is_no_leader(tmp_path: Path) -> None:
         write = Write()
         member.propose(write)
         member.lead()
-        assert write.told == ""
+        assert write.reported == ""
         member.hear(MessageType.APP_RESP, 2, 1, index=2)
         member.finish()
-        assert write.told == "done"
+        assert write.reported == "done"
 
 
 def test_write_that_times_out_without_leader_is_dropped(tmp_path: Path) -> None:
@@ -297,7 +297,7 @@ SKIPPED = "a snapshot replaced the table's log: the write may still have taken e
 
 
 @pytest.mark.parametrize(
-    ("entry", "told"),
+    ("entry", "expected"),
     [
         (Entry(3, 7, data=b"command"), "done"),
         (Entry(4, 7, data=b"another"), REPLACED),
@@ -306,10 +306,10 @@ SKIPPED = "a snapshot replaced the table's log: the write may still have taken e
     ],
     ids=["own entry", "other term", "earlier index", "later index"],
 )
-def test_write_is_completed_by_its_own_entry(entry: Entry, told: str) -> None:
+def test_write_is_completed_by_its_own_entry(entry: Entry, expected: str) -> None:
     write = Write()
     assign_indexes([write], 7, 3)
     pending: deque[PendingWrite] = deque([write])
-    assert complete(pending, [entry], [(0, False, b"")]) == ((1, 7, 1) if told else (0, 0, 0))
-    assert write.told == told
-    assert len(pending) == (not told)
+    assert complete(pending, [entry], [(0, False, b"")]) == ((1, 7, 1) if expected else (0, 0, 0))
+    assert write.reported == expected
+    assert len(pending) == (not expected)

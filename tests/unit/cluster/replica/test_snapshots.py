@@ -82,11 +82,11 @@ def test_all_nodes_see_snapshot_progress(tmp_path: Path) -> None:
         await nodes.start(1, 2)
         await write(nodes.engines[1], *[put(b"%03d" % number, value) for number in range(count)])
         await nodes.engines[2].catch_up(TABLE)
-        is_told = asyncio.Event()
+        is_reported = asyncio.Event()
 
         async def respond(node: int, question: bytes, ask: Ask) -> bytes:
             if len(nodes.asked) == 2:
-                await is_told.wait()
+                await is_reported.wait()
             return await ask(node, question)
 
         nodes.on_question = respond
@@ -96,7 +96,7 @@ def test_all_nodes_see_snapshot_progress(tmp_path: Path) -> None:
         assert (copied, size) == nodes.engines[2].status.transferred_bytes(2)
         assert 0.2 < copied / size < 0.5
         assert size > count * len(value)
-        is_told.set()
+        is_reported.set()
         await copying
         await wait_until_async(lambda: nodes.engines[1].status.transferred_bytes(2) == (0, 0))
         await nodes.close()

@@ -46,11 +46,11 @@ async def test_failed_table_is_listed_with_error_line():
 
 
 @pytest.mark.parametrize(
-    ("error", "told"),
+    ("error", "expected"),
     [(ResourceExhausted("busy"), Unavailable), (DataLoss("damaged"), FailedPrecondition)],
 )
-async def test_error_code_tells_client_whether_to_retry(error, told):
-    with pytest.raises(told, match=str(error)):
+async def test_error_code_tells_client_whether_to_retry(error, expected):
+    with pytest.raises(expected, match=str(error)):
         await ClusterService(Tables(error), Member(id=1), {}).status(
             StatusRequest(config=True), Context([], "", None)
         )

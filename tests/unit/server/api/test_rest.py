@@ -229,8 +229,8 @@ async def test_grpc_timeout_header_sets_deadline(node, monkeypatch):
     node.rest = Rest(methods_of([node.store, Names(), node.upkeep]), TimerWheel())
     response = await node.post("/v1/kv/put", {}, Grpc_Timeout="30m")
     assert response == failure(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
-    _, told = await node.post("/v1/kv/put", {"prev_kv": True}, grpc_timeout="30000u")
-    assert told["error"] == "context deadline exceeded: the write may still take effect"
+    _, reported = await node.post("/v1/kv/put", {"prev_kv": True}, grpc_timeout="30000u")
+    assert reported["error"] == "context deadline exceeded: the write may still take effect"
 
 
 @pytest.mark.parametrize("text", ["", "5", "m", "-5m", "5s", "123456789m", "5m ", "٣m"])

@@ -99,21 +99,21 @@ def test_nothing_is_parsed_after_a_malformed_request() -> None:
 
 
 @pytest.mark.parametrize(
-    ("expected", "told"),
+    ("expected", "response"),
     [
         (b"100-continue", b"HTTP/1.1 100 Continue\r\n\r\n"),
         (b"100-Continue", b"HTTP/1.1 100 Continue\r\n\r\n"),
         (b"200-ok", b"HTTP/1.1 417 Expectation Failed\r\n"),
     ],
 )
-def test_expect_header_gets_response_before_body(expected: bytes, told: bytes) -> None:
+def test_expect_header_gets_response_before_body(expected: bytes, response: bytes) -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             for _ in range(2):
                 writer.write(HEAD + b"Expect: " + expected + b"\r\nContent-Length: 4\r\n\r\n")
-                assert await reader.readexactly(len(told)) == told
-                if b" 417 " in told:
+                assert await reader.readexactly(len(response)) == response
+                if b" 417 " in response:
                     break
                 writer.write(b"body")
                 assert (await reader.readuntil(b"h1:body")).startswith(b"HTTP/1.1 200 OK\r\n")

@@ -142,7 +142,7 @@ class Node:
         is_new = alive is None and not self._pairs.deadlines
         self.decisions = decisions.Decisions(None if is_new else alive.time_ms if alive else 0)
         self._next_look_ms = 0
-        self._told_ms: dict[int, int] = {}  # by node: up to when it has compensated for outages
+        self._reported_ms: dict[int, int] = {}  # by node: up to when it has compensated for outages
         if self.simulation.is_alone:
             self.pairs()  # a single node applies its log at startup
         self.after(self.simulation.random.randint(1, 250), self._beat)
@@ -177,7 +177,7 @@ class Node:
         simulation = self.simulation
         others = [node for node in simulation.nodes.values() if node is not self]
         leads = simulation.catalogue.known[self.id] == self.id
-        time_ms = self.time.tell([node.id for node in others], leads=leads)
+        time_ms = self.time.time_to_report([node.id for node in others], leads=leads)
         for node in others:
             if node.is_running and simulation.connected(self, node):
                 delay_ms = simulation.delay_ms()
@@ -190,7 +190,7 @@ class Node:
         def take(early_ms: int = 0) -> None:
             leads = self.simulation.catalogue.known[self.id] == sender
             self.time.hear(sender, time_ms and time_ms - early_ms, leads=leads)
-            self._told_ms[sender] = made_up_ms
+            self._reported_ms[sender] = made_up_ms
 
         if delay_ms < 100 and self.is_up:
             take(delay_ms)  # saves an event
@@ -218,7 +218,7 @@ class Node:
         reachable = [node.id for node in simulation.nodes.values() if self.reaches(node)]
         facts = decisions.ClusterView(
             *(self.id, reachable, len(simulation.nodes)),
-            *(self.time.ahead_ms, self.time.is_sure, self._told_ms),
+            *(self.time.ahead_ms, self.time.is_sure, self._reported_ms),
         )
         jobs = self.decisions.look(now_ms, facts, found)
         clock = self.clock

@@ -51,10 +51,12 @@ def test_drifting_clocks_stay_synchronized_and_correct() -> None:
         for clock in clocks:
             clock.now_ms = now_ms
         for node, time in enumerate(times):
-            told_ms = time.tell([one for one in range(3) if one != node], leads=node == leader)
+            reported_ms = time.time_to_report(
+                [one for one in range(3) if one != node], leads=node == leader
+            )
             for other in times:
                 if other is not time:
-                    other.hear(node, told_ms, leads=node == leader)
+                    other.hear(node, reported_ms, leads=node == leader)
         if now_ms > 10 * STEP_MS:
             assert max(clock.time_ms for clock in clocks) - clocks[leader].time_ms < 100
             assert all(abs(time.ahead_ms) < differs_ms_max / 10 for time in times)
@@ -87,11 +89,11 @@ def test_differing_leader_time_is_accepted_only_if_it_persists() -> None:
 def test_new_leader_hears_from_majority_before_setting_time() -> None:
     clock = Clock()
     time = ClusterTime(clock)
-    assert time.tell([2, 3, 4, 5], leads=True) == 0
+    assert time.time_to_report([2, 3, 4, 5], leads=True) == 0
     time.hear(2, 0, leads=False)
-    assert time.tell([2, 3, 4, 5], leads=True) == 0
+    assert time.time_to_report([2, 3, 4, 5], leads=True) == 0
     time.hear(3, 0, leads=False)
-    assert time.tell([2, 3, 4, 5], leads=True) == BEGIN_MS
+    assert time.time_to_report([2, 3, 4, 5], leads=True) == BEGIN_MS
 
 
 def test_restart_resumes_cluster_time_but_corrects_drift() -> None:

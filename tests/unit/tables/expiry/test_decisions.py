@@ -32,11 +32,11 @@ class Node:
         ahead_ms: int = 0,
         *,
         is_sure: bool = True,
-        told_ms: int = 0,
+        reported_ms: int = 0,
     ) -> list[ExpiryJob]:
         self.now_ms += beat_ms
         self.decisions.beat(self.now_ms)
-        cluster = ClusterView(1, reachable, 3, ahead_ms, is_sure, {2: told_ms})
+        cluster = ClusterView(1, reachable, 3, ahead_ms, is_sure, {2: reported_ms})
         return self.decisions.look(self.now_ms, cluster, {GROUP: Deadlines(first_ms, leader)})
 
 
@@ -88,7 +88,7 @@ def test_followers_leave_outages_to_leader() -> None:
 
 
 @pytest.mark.parametrize(
-    ("told_ms", "begin_ms"),
+    ("reported_ms", "begin_ms"),
     [
         (START_MS, START_MS - detection_ms),
         (START_MS - 20_000, START_MS - 20_000 - detection_ms),  # the leader had an outage, too
@@ -96,9 +96,9 @@ def test_followers_leave_outages_to_leader() -> None:
         (START_MS + 60_000, START_MS - 50_000 - detection_ms),  # the time has gone backwards
     ],
 )
-def test_returning_node_trusts_leader_about_outages(told_ms: int, begin_ms: int) -> None:
+def test_returning_node_trusts_leader_about_outages(reported_ms: int, begin_ms: int) -> None:
     node = Node(alive_ms=START_MS - 50_000)
-    assert node.look(2, told_ms=told_ms) == []
+    assert node.look(2, reported_ms=reported_ms) == []
     assert node.decisions.led_made_up_ms == 0
     (job,) = node.look(1)
     assert job.outage == (begin_ms, node.now_ms)

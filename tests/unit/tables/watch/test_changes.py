@@ -109,7 +109,7 @@ class Model:
             del self.pairs[one]
             self.changes.append(Change(deleted=one, revision=revision))
 
-    def told(
+    def reported(
         self, after: int, key: bytes, range_end: bytes, *, keys_only: bool, newest_only: bool
     ) -> list[Change]:
         """Return the changes after a revision that a watcher must receive, as one response."""
@@ -135,7 +135,7 @@ def entries_of(history: list[Command]) -> list[Entry]:
     ]
 
 
-def told(
+def reported(
     machine: StateMachine,
     history: list[Command],
     after: int = 0,
@@ -205,9 +205,11 @@ def test_changes_match_model(
             wait_until(lambda: log.last_index(GROUP) == len(history))
         assert applier.key_values() == [model.pairs[one] for one in sorted(model.pairs)]
         for selected in ((END, END), (key, range_end)):
-            expected = model.told(after, *selected, keys_only=keys_only, newest_only=newest_only)
+            expected = model.reported(
+                after, *selected, keys_only=keys_only, newest_only=newest_only
+            )
             for source in (None, log):
-                assert expected == told(
+                assert expected == reported(
                     *(machine, history, after, *selected),
                     keys_only=keys_only,
                     newest_only=newest_only,
@@ -231,7 +233,7 @@ def test_changes_match_model(
 def test_delete_of_missing_keys_is_not_a_change(tmp_path: Path, command: Command) -> None:
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(put(b"a"), command)
-        assert told(machine, [put(b"a"), command], after=1) == []
+        assert reported(machine, [put(b"a"), command], after=1) == []
 
 
 def test_small_range_delete_is_reported_as_keys_and_large_as_range(tmp_path: Path) -> None:
@@ -247,7 +249,7 @@ def test_small_range_delete_is_reported_as_keys_and_large_as_range(tmp_path: Pat
     ]
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(*history)
-        changes = told(machine, history, after=1)
+        changes = reported(machine, history, after=1)
     assert changes[:most] == [Change(deleted=one.key, revision=2) for one in pairs[:most]]
     assert changes[most] == Change(deleted=pairs[most].key, range_end=END, revision=3)
     assert [change.deleted for change in changes[most + 1 :]] == [b"", b"a"]
@@ -263,7 +265,7 @@ def test_range_deletes_in_one_entry_share_key_byte_limit(tmp_path: Path) -> None
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(*history)
         noted = ReadSnapshot(machine.environment).deleted_keys(GROUP, 1, 2)
-        changes = told(machine, history, after=1)
+        changes = reported(machine, history, after=1)
     assert len(noted[2]) <= limits.deleted_keys_bytes_max
     assert [change.deleted for change in changes] == [one.key for one in pairs]
     assert not changes[0].range_end
@@ -298,9 +300,9 @@ def test_compacted_changes_are_no_longer_known(tmp_path: Path) -> None:
         group.compact(1, 1)
         log.flush()
         wait_until(lambda: log.last_index(GROUP) == 3)
-        assert [change.put.key for change in told(machine, history, 1, log=log)] == [b"b", b"c"]
+        assert [change.put.key for change in reported(machine, history, 1, log=log)] == [b"b", b"c"]
         with pytest.raises(OutOfRange, match="after 0 are no longer known"):
-            told(machine, history, log=log)
+            reported(machine, history, log=log)
 
 
 def test_changes_applied_by_earlier_version_are_not_reported(tmp_path: Path) -> None:
