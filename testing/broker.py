@@ -313,12 +313,12 @@ class Broker(Program):
     def _wait_for_partitions(self, topic: str, partition_count: int) -> None:
         """Wait until each partition has a leader, which happens shortly after its creation."""
 
-        def is_there() -> bool:
+        def is_listening() -> bool:
             found = self.admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
             leaders = [partition.leader for partition in found.partitions.values()]
             return len(leaders) == partition_count and min(leaders) >= 0
 
-        wait_until(is_there)
+        wait_until(is_listening)
 
 
 def _wait_for(futures: Iterable[Future[Any]]) -> None:

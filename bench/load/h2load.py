@@ -82,7 +82,7 @@ class Report:
         return not self.failed_count and 0 <= more_bytes <= under_way * message_bytes
 
 
-def is_there() -> bool:
+def is_installed() -> bool:
     """Return whether h2load is installed."""
     return shutil.which("h2load") is not None
 

@@ -274,7 +274,7 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> int:
     """Run the benchmark and return the exit code: 1 if any response was wrong."""
     given = parse_arguments()
-    if not h2load.is_there() or not {SERVER_CPU, LOAD_CPU} <= os.sched_getaffinity(0):
+    if not h2load.is_installed() or not {SERVER_CPU, LOAD_CPU} <= os.sched_getaffinity(0):
         print(f"rest: needs h2load, and CPUs {SERVER_CPU} and {LOAD_CPU}", file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(prefix="regatta-rest-") as directory:

@@ -278,7 +278,7 @@ def run(given: argparse.Namespace, directory: Path) -> None:
         targets = start_all(stack, directory, given)
         print(f"medians of {given.runs} runs of {given.seconds:g} s, TLS\n\n{HEAD}", flush=True)
         for work in WORKS:
-            if work.by_h2load and not h2load.is_there():
+            if work.by_h2load and not h2load.is_installed():
                 print(f"| {work.name}: h2load is not installed | | | | | | | | | | | |")
                 continue
             for shape in work.shapes:

@@ -20,7 +20,7 @@ from testing.daemon import KV, Daemon
 from testing.h2peer import frame
 from testing.program import ProgramError
 
-needs_h2load = pytest.mark.skipif(not h2load.is_there(), reason="needs h2load")
+needs_h2load = pytest.mark.skipif(not h2load.is_installed(), reason="needs h2load")
 
 
 def results(requests: int, client_cpu_s: float = 0.5) -> list[Result]:

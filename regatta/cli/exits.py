@@ -20,7 +20,7 @@ class CommandError(StartError):
         self.exit_code = exit_code
 
 
-class Misread(StartError):
+class UsageError(StartError):
     """A command line cannot be parsed. *remedy* is shown if no correction can be suggested."""
 
     def __init__(self, problem: str, remedy: str = "") -> None:

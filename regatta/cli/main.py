@@ -11,7 +11,7 @@ from typing import NoReturn
 
 from regatta.base.printable import printable
 from regatta.base.start_error import StartError
-from regatta.cli.exits import FAILED, INTERRUPTED, SUCCESS, Misread, exit_code_of
+from regatta.cli.exits import FAILED, INTERRUPTED, SUCCESS, UsageError, exit_code_of
 from regatta.cli.registry import COMMANDS, module_of
 from regatta_client import failure_log
 
@@ -50,7 +50,7 @@ def run_and_report(arguments: Sequence[str]) -> int:
     """Run the command, print its error if it fails, and return its exit code."""
     try:
         return run(arguments)
-    except Misread as error:
+    except UsageError as error:
         from regatta.cli.arguments.suggestion import suggested  # slow, and rarely needed
         from regatta.cli.client.target import choose_for_hint
 

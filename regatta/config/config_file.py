@@ -13,7 +13,7 @@ from regatta.base.errors import StartError
 from regatta.base.files import hint_on_missing, is_foreign, is_open_to_others
 from regatta.base.saved_text import NotText, decode
 from regatta.config.environment import doubles, names_of, source_of
-from regatta.config.flags import Flag, Flags, Given, Source, nearest, quoted
+from regatta.config.flags import Flag, FlagInput, Flags, Source, nearest, quoted
 from regatta.config.stray_characters import slip_on
 from regatta.config.usage import usage_error
 
@@ -124,7 +124,7 @@ def settings_of_tree(flags: Flags, tree: Mapping[str, Any], path: Path) -> tuple
             entry = key[len(flag.name) + 1 :]
             texts.setdefault(flag.name, []).extend(texts_of(flag, entry, value, path))
     source = {
-        name: Given(found, f"{name} in {path}") for name, found in texts.items() if any(found)
+        name: FlagInput(found, f"{name} in {path}") for name, found in texts.items() if any(found)
     }
     return source, misplaced + unknown_warnings(unknown, known, path)
 

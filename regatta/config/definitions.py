@@ -27,8 +27,8 @@ from regatta.config.flags import (
     UINT_OR_AUTO,
     Address,
     Flag,
+    FlagInput,
     Flags,
-    Given,
     Kind,
     Source,
 )
@@ -639,7 +639,7 @@ FLAGS = Flags(
 
 # Defaults in which `regatta leader` differs from `regatta`; the source with the lowest precedence.
 LEADER_DEFAULTS: Source = {
-    name: Given([text], f"--{name}")
+    name: FlagInput([text], f"--{name}")
     for name, text in {
         "api.address": "http://0.0.0.0:8443",
         "api.reflection-api": "true",

@@ -6,7 +6,7 @@ written one per line, or separated by whitespace if the value has no line break.
 
 from collections.abc import Iterator, Mapping
 
-from regatta.config.flags import Flag, Flags, Given, Source, nearest
+from regatta.config.flags import Flag, FlagInput, Flags, Source, nearest
 
 prefix = "REGATTA_"
 clients_prefix = "REGATTA_CLIENT_"  # prefix of the variables for client commands
@@ -41,7 +41,7 @@ def read_environment(flags: Flags, environment: Mapping[str, str]) -> tuple[Sour
 def read_defaults(environment: Mapping[str, str]) -> Source:
     """Return the defaults that *environment* replaces: the source with the lowest precedence."""
     return {
-        flag: Given([environment[name]], f"{name} in the environment", is_default=True)
+        flag: FlagInput([environment[name]], f"{name} in the environment", is_default=True)
         for flag, name in DEFAULT_VARIABLES.items()
         if environment.get(name)
     }
@@ -49,13 +49,13 @@ def read_defaults(environment: Mapping[str, str]) -> Source:
 
 def source_of(flags: Flags, variables: Mapping[str, str], place: str) -> Source:
     """Return the settings in *variables*. *place* names their source in errors."""
-    source: dict[str, Given] = {}
+    source: dict[str, FlagInput] = {}
     for flag in flags.by_name.values():
         for name in names_of(flag):
             text = variables.get(name, "")
             texts = flag.kind.split(text) if flag.kind.repeatable else [text]
             if any(texts):
-                source[flag.name] = Given(texts, f"{name} in {place}", advice_on(name))
+                source[flag.name] = FlagInput(texts, f"{name} in {place}", advice_on(name))
                 break
     return source
 

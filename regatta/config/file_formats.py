@@ -51,19 +51,19 @@ def parse(form: str, text: str) -> Mapping[str, Any]:
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
         first = error.context_mark.line + 1 if error.context_mark else line
-        reason = reason_on(text, first, line) or YAML_REASONS.get(str(error.problem), "")
+        reason = likely_cause(text, first, line) or YAML_REASONS.get(str(error.problem), "")
         raise FormatError(f"{error.problem} (line {line}){reason}") from None
     except (ValueError, yaml.YAMLError) as error:
         lines = map(int, LINE.findall(str(error)))
-        raise FormatError(f"{error}{reason_on(text, *lines)}") from None
+        raise FormatError(f"{error}{likely_cause(text, *lines)}") from None
     if found is None:
         return {}  # an empty YAML file
     if not isinstance(found, Mapping):
-        raise FormatError(f"it contains no keys{reason_on(text, 1)}")
+        raise FormatError(f"it contains no keys{likely_cause(text, 1)}")
     return found
 
 
-def reason_on(text: str, *numbers: int) -> str:
+def likely_cause(text: str, *numbers: int) -> str:
     """Return the likely cause of an error on these lines or the preceding ones, if detectable."""
     lines = text.split("\n")
     near = [number - back for back in (0, 1) for number in numbers]

@@ -21,7 +21,7 @@ from regatta.config.paths import parse_path
 from regatta.config.stray_characters import DASH, quotes_around, reason_for, slip_in
 
 
-class Given(NamedTuple):
+class FlagInput(NamedTuple):
     """The raw strings that a source sets for a flag, in order, and their location for errors."""
 
     texts: Sequence[str]
@@ -30,7 +30,7 @@ class Given(NamedTuple):
     is_default: bool = False  # only replaces the default, so the flag does not count as given
 
 
-Source = Mapping[str, Given]  # by flag name
+Source = Mapping[str, FlagInput]  # by flag name
 
 TRUE = ("1", "t", "T", "TRUE", "true", "True")
 FALSE = ("0", "f", "F", "FALSE", "false", "False")
@@ -113,7 +113,7 @@ class Values(dict[str, Any]):
         self._defaults: dict[str, str] = {}
         for flag in flags:
             self._defaults[flag.name] = flag.default
-            of_default = Given([flag.default], f"--{flag.name}", is_default=True)
+            of_default = FlagInput([flag.default], f"--{flag.name}", is_default=True)
             given = next((s[flag.name] for s in sources if flag.name in s), of_default)
             self[flag.name] = resolve_flag(flag, given)
             self._places[flag.name] = given.place
@@ -325,7 +325,7 @@ class Flags:
                 if not equals:
                     text = "true" if flag.kind is BOOL else next_text(waiting, flag)
                 texts.setdefault(name, []).append(text)
-        return {name: Given(texts[name], f"--{name}") for name in texts}, rest
+        return {name: FlagInput(texts[name], f"--{name}") for name in texts}, rest
 
     def find(self, argument: str, name: str) -> Flag:
         """Return the flag called *name*, or raise StartError with the closest match."""
@@ -367,7 +367,7 @@ def next_text(waiting: Iterator[str], flag: Flag) -> str:
     return text
 
 
-def resolve_flag(flag: Flag, given: Given) -> Any:
+def resolve_flag(flag: Flag, given: FlagInput) -> Any:
     """Return a flag's parsed value. Raises StartError naming the location and the invalid value."""
     kind = flag.kind
     if kind.one_by_one:
@@ -376,14 +376,14 @@ def resolve_flag(flag: Flag, given: Given) -> Any:
     return kind.empty if not text and kind.has_empty else parsed(flag, text, given)
 
 
-def whole_text(kind: Kind, given: Given) -> str:
+def whole_text(kind: Kind, given: FlagInput) -> str:
     """Return the effective string, without surrounding whitespace such as a Windows CR."""
     if kind.one_by_one:
         return ",".join(given.texts)
     return (",".join(filter(None, given.texts)) if kind.repeatable else given.texts[-1]).strip()
 
 
-def parsed(flag: Flag, text: str, given: Given) -> Any:
+def parsed(flag: Flag, text: str, given: FlagInput) -> Any:
     """Parse *text* as a value of *flag*. Raises StartError if it is invalid."""
     kind = flag.kind
     try:

@@ -19,7 +19,7 @@ def parse_path(text: str) -> str:
     """
     if b"\0" in os.fsencode(text):
         raise ValueError(text)
-    if not is_odd(text) or is_there(text):
+    if not is_odd(text) or path_exists(text):
         return in_existing_encoding(text)
     path = os.path.expanduser(HOME.sub("~", text, count=1) if text.startswith("$") else text)
     if path.startswith("~/") or slip_in(path):
@@ -34,7 +34,7 @@ def in_existing_encoding(path: str) -> str:
     """
     with suppress(UnicodeEncodeError):
         earlier = os.fsdecode(path.encode(locale.getencoding(), "surrogateescape"))
-        if earlier != path and not is_there(path) and is_there(earlier):
+        if earlier != path and not path_exists(path) and path_exists(earlier):
             return earlier
     return path
 
@@ -44,7 +44,7 @@ def is_odd(text: str) -> bool:
     return text.startswith("~") or bool(slip_in(text))
 
 
-def is_there(text: str) -> bool:
+def path_exists(text: str) -> bool:
     """Return whether a file or data exists at this literal path, with or without the id suffix."""
     data = iglob(f"{escape(text)}-[0-9]*-[0-9]*")
     return any(os.path.isfile(path) or has_entries(path) for path in (text, *data))

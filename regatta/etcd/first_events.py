@@ -20,7 +20,12 @@ from regatta.pb.regatta_pb2 import WatchResponse
 from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._history_reads import ChangedKeys, change_before, era_before, version_at
 from regatta.tables.engine import TableWatch, newest_revision
-from regatta.tables.history.revisions import history_begin, line_of, revision_at_index, swaps_of
+from regatta.tables.history.revisions import (
+    known_effects_begin,
+    line_of,
+    revision_at_index,
+    swaps_of,
+)
 
 Source = AsyncGenerator[bytes]  # of encoded WatchResponses with changes; raises OutOfRange
 
@@ -67,7 +72,7 @@ class FirstEvents:
         replica = self._space.replica
         if replica is None or start <= table.era.floor:
             return 0
-        if (index := history_begin(snapshot, replica, table)) > table.applied_index:
+        if (index := known_effects_begin(snapshot, replica, table)) > table.applied_index:
             return 0
         begin = revision_at_index(snapshot, replica, table, index)
         return begin if change_before(snapshot, table.table_id, begin + 1)[0] == start else 0

@@ -19,7 +19,7 @@ from regatta.storage.revision_floors import is_jump
 from regatta.tables.engine import TableWatch, Timeline, newest_revision
 from regatta.tables.history import wait_for_revision
 from regatta.tables.history.continuation import has_line_ended
-from regatta.tables.history.revisions import history_begin, segment_after
+from regatta.tables.history.revisions import known_effects_begin, segment_after
 
 log = logging.getLogger("regatta.etcd")
 
@@ -240,7 +240,7 @@ class WatchHub:
         with space.engine.snapshot() as snapshot:
             table: TableState = space.state(snapshot)
             assert space.replica is not None
-            begin = history_begin(snapshot, space.replica, table)
+            begin = known_effects_begin(snapshot, space.replica, table)
             floor = Timeline(snapshot, space.name).oldest.floor
             segment = segment_after(snapshot, table, begin)
         changed, compacted = table.meta.key_space

@@ -24,7 +24,7 @@ STATES = {
 }
 
 
-class Obstacle(NamedTuple):
+class TopicBlocker(NamedTuple):
     """Why a topic is not consumed."""
 
     cause: str  # a key of STATES
@@ -39,7 +39,7 @@ class Obstacle(NamedTuple):
         return 5.0 if self.cause in (RECORD, TRUNCATE, SERIALIZER) else 1.0
 
 
-def obstacle_at(part: DecodedPart, table: str = "") -> Obstacle:
+def obstacle_at(part: DecodedPart, table: str = "") -> TopicBlocker:
     """Return the obstacle at the end of a part, other than a truncate.
 
     With a *table*, a refill of it is among the remedies.
@@ -61,12 +61,12 @@ def obstacle_at(part: DecodedPart, table: str = "") -> Obstacle:
         "serializer=confluent, and then refill its table, which may have misread earlier records. "
         "Otherwise set serializer=apicurio",
     }.get(part.cause, f"{STATES[part.cause]} at {place}: {part.problem}")
-    return Obstacle(part.cause, text, partition, offset)
+    return TopicBlocker(part.cause, text, partition, offset)
 
 
-def changed_settings(settings: TopicSettings) -> Obstacle:
+def changed_settings(settings: TopicSettings) -> TopicBlocker:
     """Return the obstacle of a table that was filled with other *settings*."""
-    return Obstacle(
+    return TopicBlocker(
         SETTINGS,
         f"stopped, since table {settings.table} was filled with other settings; it keeps serving "
         "its keys. Restore the previous --kafka.topic-setting, or give all nodes the new one and "
@@ -75,16 +75,16 @@ def changed_settings(settings: TopicSettings) -> Obstacle:
     )
 
 
-def old_members() -> Obstacle:
+def old_members() -> TopicBlocker:
     """Return the obstacle of a cluster in which some nodes cannot store a topic's settings."""
-    return Obstacle(
+    return TopicBlocker(
         UPGRADE, f"{STATES[UPGRADE]}, since older ones do not support its settings", is_planned=True
     )
 
 
-def followed_table(settings: TopicSettings) -> Obstacle:
+def followed_table(settings: TopicSettings) -> TopicBlocker:
     """Return the obstacle of a table that only its leader cluster may change."""
-    return Obstacle(
+    return TopicBlocker(
         FOLLOWED,
         f"{STATES[FOLLOWED]}, from which table {settings.table} is replicated. Make sure that it "
         "consumes the topic, and remove the topic from --kafka.topics here",

@@ -464,10 +464,12 @@ class Refill:
                 one._replace(decoding=decoding, source_table=self._source_table)
                 for one in positions
             ]
-        in_turn = not (self._may_go_back or replaces_settings)
-        fields = Command(positions=sources_of(positions, in_turn=in_turn))
-        fields.compares_all_positions = in_turn and self._engine.peers.all_have(EMPTY_PARTITIONS)
-        if in_turn and not fields.compares_all_positions:
+        is_conditional = not (self._may_go_back or replaces_settings)
+        fields = Command(positions=sources_of(positions, is_conditional=is_conditional))
+        fields.compares_all_positions = is_conditional and self._engine.peers.all_have(
+            EMPTY_PARTITIONS
+        )
+        if is_conditional and not fields.compares_all_positions:
             # Older replicas do not compare 0. With 1, at most one record is missing for a moment.
             for source in fields.positions:
                 source.previous = max(source.previous, 1)

@@ -15,7 +15,7 @@ from regatta.base.errors import FailedPrecondition, Outcome, Reason, Unavailable
 from regatta.kafka._topic_batch import Cursor, TopicBatch
 from regatta.kafka.client import SILENT, new_consumer, partitions_in
 from regatta.kafka.descriptions import Descriptions, unix_ms
-from regatta.kafka.obstacles import Obstacle, changed_settings, followed_table, old_members
+from regatta.kafka.obstacles import TopicBlocker, changed_settings, followed_table, old_members
 from regatta.kafka.outdated import is_unchecked
 from regatta.kafka.refill import Refill, Refilled, needs_refill
 from regatta.kafka.subscription import is_followed
@@ -175,7 +175,7 @@ def keep_loss_after_outage(topic: Topic, result: Future[Refilled]) -> None:
         topic.has_lost = True
 
 
-def table_obstacle(engine: Engine, topic: Topic) -> Obstacle | None:
+def table_obstacle(engine: Engine, topic: Topic) -> TopicBlocker | None:
     """Return why a topic's table cannot store its records, or None if it can."""
     if is_followed(engine, topic):
         return followed_table(topic.settings)

@@ -12,7 +12,7 @@ from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.kafka.decoding.protocol import merged_tables
 from regatta.kafka.descriptions import Description
-from regatta.kafka.obstacles import OF_TABLES, SPACE, Obstacle
+from regatta.kafka.obstacles import OF_TABLES, SPACE, TopicBlocker
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.engine import Position
 
@@ -49,7 +49,7 @@ class Topic:
     resume_at_s: float = 0.0
     failures: int = 0  # consecutive
     backoff: Backoff = field(default_factory=new_backoff)
-    obstacle: Obstacle | None = None  # remains during retries, until one of them passes it
+    obstacle: TopicBlocker | None = None  # remains during retries, until one of them passes it
     # By partition: the offset up to which all records are applied, the offset committed to the
     # group, and the end offset when it was reached. Transaction markers can put the end offset
     # beyond the last record.
@@ -210,7 +210,7 @@ class Topic:
         self.resume_at_s = 0.0
         self.backoff.reset()
 
-    def block(self, obstacle: Obstacle, now_s: float) -> None:
+    def block(self, obstacle: TopicBlocker, now_s: float) -> None:
         """Hold the topic until the next attempt to pass an obstacle."""
         self.obstacle, self.held, self.resume_at_s = obstacle, True, now_s + obstacle.retry_s
 

@@ -8,7 +8,7 @@ from confluent_kafka import Message
 from regatta.config.topic_settings import TopicSettings
 from regatta.kafka.decoder import place_of
 from regatta.kafka.decoding.protocol import SEVERAL_TABLES, TRUNCATE, merged_tables
-from regatta.kafka.obstacles import Obstacle
+from regatta.kafka.obstacles import TopicBlocker
 from regatta.kafka.outdated import is_unchecked
 from regatta.tables.engine import Position
 
@@ -23,7 +23,7 @@ def truncate_obstacle(
     stored: Sequence[Position] = (),
     *,
     can_check: bool = True,
-) -> Obstacle | None:
+) -> TopicBlocker | None:
     """Return why a truncate cannot be applied, or None if it can.
 
     *source_table* is that of the truncate, and of the records that are not *stored* yet. Nodes
@@ -49,11 +49,11 @@ def truncate_obstacle(
     elif source_table and any(is_unchecked(one) for one in stored if one.partition == partition):
         if not can_check:
             text = f"waiting at {place}, until all nodes are upgraded"
-            return Obstacle(TRUNCATE, text, partition, offset, is_planned=True)
+            return TopicBlocker(TRUNCATE, text, partition, offset, is_planned=True)
         text = (
             f"waiting at {place}, until it is known whether earlier records are of other database "
             "tables. If the log shows that this check fails, set on-truncate to all or skip"
         )
     else:
         return None
-    return Obstacle(TRUNCATE, text, partition, offset)
+    return TopicBlocker(TRUNCATE, text, partition, offset)

@@ -148,7 +148,7 @@ class UpstreamWriter:
                 reason=Reason.DIVERGED,
                 outcome=Outcome.APPLIED,
             )
-        self._follower.poller.hurry(name)
+        self._follower.poller.poll_now(name)
         try:
             await self._wait_while_followed(name, revision, end_s)
         except TimeoutError:

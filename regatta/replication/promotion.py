@@ -23,7 +23,7 @@ from regatta.tables.backups.restored_revisions import raise_new_tables
 from regatta.tables.engine import Engine
 from regatta.tables.history.epochs import next_id, replaces
 
-LEADER_IS_THERE = (
+LEADER_IS_REACHABLE = (
     "the leader cluster has responded within the last 10 s, and may still accept writes: stop it, "
     "or stop its writers and promote with --force"
 )
@@ -154,7 +154,7 @@ def check_cluster(engine: Engine, follower: Follower, upstreams: Mapping[bytes, 
     if follower.options.selected.patterns and not follower.accepts_writes:
         raise FailedPrecondition(IS_PARTIAL)
     if follower.reaches_origin:
-        raise FailedPrecondition(LEADER_IS_THERE, reason=Reason.LEADER_CLUSTER_RESPONDS)
+        raise FailedPrecondition(LEADER_IS_REACHABLE, reason=Reason.LEADER_CLUSTER_RESPONDS)
     unlisted = set(filter(roles.is_local, engine.tables.groups())) - roles.flags.listed
     if unlisted:
         engine.peers.require(

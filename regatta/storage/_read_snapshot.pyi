@@ -23,7 +23,7 @@ class TableState(NamedTuple):
     meta: TableMeta = ...
     era: Era = ...
     hold: int = 0  # unless 0, history is recorded for running scans even if it is off
-    is_staging: bool = False  # its writes also reach its staged table
+    has_live_copy: bool = False  # its writes also reach its staged table
     logical_bytes: int = 0  # the size without revisions, versions, expiry times and lease ids
     is_size_estimated: bool = False  # logical_bytes is not exact until the node starts again
     last_write: LastWrite = ...  # it has had no write after that revision

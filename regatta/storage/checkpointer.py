@@ -30,17 +30,17 @@ class Checkpointer:
         self._changed = threading.Condition()
         self._is_asked = False
         self._is_awaited = False
-        self._is_hurried = False
+        self._is_urgent = False
         self._is_closed = False
 
     def ask(self, *, at_once: bool = False, is_awaited: bool = True) -> None:
         """Request a checkpoint of everything committed so far, after the interval or *at_once*."""
-        if self._is_asked and self._is_awaited >= is_awaited and self._is_hurried >= at_once:
+        if self._is_asked and self._is_awaited >= is_awaited and self._is_urgent >= at_once:
             return
         with self._changed:
             self._is_asked = True
             self._is_awaited |= is_awaited
-            self._is_hurried |= at_once
+            self._is_urgent |= at_once
             self._changed.notify()
 
     def close(self) -> None:
@@ -59,7 +59,7 @@ class Checkpointer:
                 self._changed.wait_for(lambda: self._is_asked)
                 while (left_s := made_s + self._pause_s(is_costly) - clock.monotonic()) > 0:
                     self._changed.wait(left_s)
-                self._is_asked = self._is_awaited = self._is_hurried = False
+                self._is_asked = self._is_awaited = self._is_urgent = False
                 is_last = self._is_closed
             made_s, before_s = clock.monotonic(), time.thread_time()
             self._make()
@@ -68,7 +68,7 @@ class Checkpointer:
 
     def _pause_s(self, was_costly: bool) -> float:
         """Return the time between the previous checkpoint and the requested one."""
-        if self._is_hurried or self._is_closed:
+        if self._is_urgent or self._is_closed:
             return 0.0
         is_lazy = was_costly or not self._is_awaited
         return limits.checkpoint_interval_s * (limits.checkpoint_lazy_intervals if is_lazy else 1)

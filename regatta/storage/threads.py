@@ -51,7 +51,7 @@ class StorageThreads:
         os.close(self.wake)
         return True
 
-    def hurry_checkpoints(self) -> None:
+    def request_checkpoints_now(self) -> None:
         """Request all due checkpoints immediately."""
         if self.log.wants_checkpoint:
             self.log_checkpointer.ask(at_once=True)
@@ -76,7 +76,7 @@ class StorageThreads:
         )
 
     @property
-    def stall(self) -> str:
+    def stall_reason(self) -> str:
         """The error for which a write is being retried, or an empty string."""
         return self.log.stalled or self.machine.stalled or ""
 

@@ -16,7 +16,14 @@ ROOT = Path(__file__).parents[2]
 CLI = ROOT / "regatta/cli"
 COMMAND = rf"regatta (?:{'|'.join(one for one in COMMANDS if one not in OFFLINE_COMMANDS)})\b"
 # These calls complete the commands in backticks, or their text is help.
-COMPLETING = {"with_connection", "CommandError", "StartError", "Misread", "add_argument", "Parser"}
+COMPLETING = {
+    "with_connection",
+    "CommandError",
+    "StartError",
+    "UsageError",
+    "add_argument",
+    "Parser",
+}
 PRINTING = {"print", "print_text", "print_notice", "write", "is_confirmed", "to_json"}
 OWN_COMMANDS = {
     "output/commands.py",

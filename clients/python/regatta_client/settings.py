@@ -10,7 +10,7 @@ from regatta_client.proxies import proxy_variable
 Metadata = Sequence[tuple[str, str]]
 
 MIB = 1 << 20
-endless_s = 30 * 24 * 3600.0  # the timeout of calls whose duration is unknown
+no_timeout_s = 30 * 24 * 3600.0  # the timeout of calls whose duration is unknown
 response_bytes_max = 32 * MIB  # a transaction may return 16 MiB
 connect_timeout_s = 3.0  # short, since trying another node is better than waiting
 silent_s_max = 1.0  # a connection counts as lost if a call times out after this much silence

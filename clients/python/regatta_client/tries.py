@@ -23,7 +23,7 @@ from regatta_client.errors import (
 )
 from regatta_client.proxies import proxy_variable
 from regatta_client.reasons import Outcome
-from regatta_client.settings import endless_s
+from regatta_client.settings import no_timeout_s
 
 avoid_s = 10.0  # for this long, a node that did not respond is tried last
 rounds_max = 5  # each round tries every node
@@ -83,8 +83,8 @@ class Tries:
         # How many nodes share the timeout: all for a read, and a majority for a renewal. A renewal
         # has at least two attempts, since a proxy may pass the first to a node that hangs.
         self._enough = max(len(nodes) // 2 + 1, 2) if is_renewal else len(nodes) if is_read else 1
-        if not 0 <= timeout_s <= endless_s:  # gRPC does not accept an infinite timeout
-            timeout_s = endless_s if timeout_s > 0 else 0.0
+        if not 0 <= timeout_s <= no_timeout_s:  # gRPC does not accept an infinite timeout
+            timeout_s = no_timeout_s if timeout_s > 0 else 0.0
         now_s = clock.monotonic()
         self._deadline_s = now_s + timeout_s
         self.node = nodes[0]  # the node of the current attempt
@@ -100,7 +100,7 @@ class Tries:
         The node may be slow instead of hanging, so each round waits longer than the one before.
         """
         is_last = self._rounds == rounds_max - 1
-        return endless_s if is_last else min(usual_s * 2.0**self._rounds, endless_s)
+        return no_timeout_s if is_last else min(usual_s * 2.0**self._rounds, no_timeout_s)
 
     def wait_s(self, failure: Any) -> float:
         """Return the delay before the next attempt. Raises the error if no attempt is left."""

@@ -41,7 +41,7 @@ cdef uint64_t REVISION_FLOOR_MAX    # leaves headroom for any realistic number o
 cdef struct LocalState:         # stored verbatim, little-endian; a snapshot does not carry it
     Era era
     uint64_t hold               # unless 0, history is recorded for running scans even if it is off
-    uint64_t is_staging         # writes also change a staged table; see `storage._staging`
+    uint64_t has_live_copy      # writes also change a staged table; see `storage._staging`
 
 cdef struct LastWrite:          # stored verbatim, little-endian; see `storage._last_write`
     uint64_t revision           # the table has had no write after this revision

@@ -199,7 +199,7 @@ cdef inline bint is_limited(const Group *group, const Command *command) noexcept
 
 
 cdef inline bint is_rollback(const Group *group, uint64_t purpose) noexcept nogil:
-    return purpose == PURPOSE_ROLLBACK or purpose == PURPOSE_UNSTATED and group.local.is_staging != 0
+    return purpose == PURPOSE_ROLLBACK or purpose == PURPOSE_UNSTATED and group.local.has_live_copy != 0
 
 
 cdef int run_within_quota(Execution *run, MDB_txn *txn, Group *group, Slice message, Command *command,

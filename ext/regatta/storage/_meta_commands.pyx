@@ -11,7 +11,7 @@ from regatta.base.wire._table_meta cimport (
 )
 from regatta.storage._catalogue cimport REVISION_FLOOR_MAX
 from regatta.storage._last_write cimport last_write_inherit, last_write_restart
-from regatta.storage._outcomes cimport history_begin
+from regatta.storage._outcomes cimport known_effects_restart
 from regatta.storage._positions cimport has_positions, positions_drop
 
 from regatta.base.errors import Code
@@ -127,7 +127,7 @@ cdef int revision_raise(MDB_txn *txn, MDB_dbi meta, Group *group, uint64_t floor
     if not _raise_offset(group, group.applied_index, floor):
         return 0
     # Earlier entries have a different offset: readers must not derive revisions from them.
-    return history_begin(txn, meta, group.id, group.applied_index, False)
+    return known_effects_restart(txn, meta, group.id, group.applied_index, False)
 
 
 cdef int _raise_as_write(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command) noexcept nogil:

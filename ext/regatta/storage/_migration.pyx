@@ -25,7 +25,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor, MDB_dbi, MDB_txn, MDB_val,
 )
 from regatta.storage._meta_commands cimport role_update
-from regatta.storage._outcomes cimport history_begin
+from regatta.storage._outcomes cimport known_effects_restart
 from regatta.storage._positions cimport (
     SourcePosition, position_parse, position_topic, positions_first,
 )
@@ -116,7 +116,7 @@ cdef int _add_history(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
     """
     cdef int code = table_add(txn, meta, group.table.id, group.id)
     if code == 0:
-        code = history_begin(txn, meta, group.id, group.applied_index, True)
+        code = known_effects_restart(txn, meta, group.id, group.applied_index, True)
     if code == 0 and not _has_incarnation(group):
         code = incarnation_derive(txn, meta, group)
     return code
@@ -150,7 +150,7 @@ cdef int _add_meta(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
             else:
                 meta_upgrade_damaged(&source, &group.meta)
                 # The revisions of the log so far are no longer known.
-                code = history_begin(txn, meta, group.id, group.applied_index, True)
+                code = known_effects_restart(txn, meta, group.id, group.applied_index, True)
             if code == 0:
                 code = cursor_delete(cursor)
         if code == 0:

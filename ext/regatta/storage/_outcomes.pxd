@@ -100,6 +100,6 @@ cdef int history_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, History *histo
 cdef int history_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const History *history) noexcept nogil
 cdef int history_note_compaction(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t revision) noexcept nogil
 # Record that the changes up to *index* are unknown, and unless *keeps_marks* the marks, too.
-cdef int history_begin(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t index,
-                       bint keeps_marks) noexcept nogil
+cdef int known_effects_restart(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t index,
+                               bint keeps_marks) noexcept nogil
 cdef int history_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil

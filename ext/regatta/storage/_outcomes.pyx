@@ -251,8 +251,8 @@ cdef int history_note_compaction(MDB_txn *txn, MDB_dbi meta, uint64_t group, uin
     return history_store(txn, meta, group, &history)
 
 
-cdef int history_begin(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t index,
-                       bint keeps_marks) noexcept nogil:
+cdef int known_effects_restart(MDB_txn *txn, MDB_dbi meta, uint64_t group, uint64_t index,
+                               bint keeps_marks) noexcept nogil:
     cdef History history
     cdef int code = history_load(txn, meta, group, &history)
     if code != 0:

@@ -64,7 +64,7 @@ class TableState(NamedTuple):
     meta: table_meta.TableMeta = table_meta.DEFAULT
     era: eras.Era = eras.Era()
     hold: int = 0
-    is_staging: bool = False
+    has_live_copy: bool = False
     logical_bytes: int = 0
     is_size_estimated: bool = False
     last_write: table_meta.LastWrite = table_meta.LastWrite()
@@ -389,9 +389,9 @@ cdef object _table_state(const Group *group):
                       PyBytes_FromStringAndSize(<char *>group.membership, group.membership_size),
                       group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
                       _table_meta(&group.meta), era_state(&group.local.era), group.local.hold,
-                      bool(group.local.is_staging), group.table.logical_bytes, group.table.is_estimate,
-                      table_meta.LastWrite(group.last_write.revision, group.last_write.written_ms),
-                      table_meta.LastWrite(group.inherited_write.revision, group.inherited_write.written_ms),
+                      bool(group.local.has_live_copy), group.table.logical_bytes,
+                      group.table.is_estimate,
+                      table_meta.LastWrite(group.last_write.revision, group.last_write.written_ms), table_meta.LastWrite(group.inherited_write.revision, group.inherited_write.written_ms),
                       group.table.stored_bytes, group.table.compression != COMPRESSION_NONE)
 
 

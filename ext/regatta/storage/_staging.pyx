@@ -2,11 +2,12 @@
 
 A staged table has three kinds of state. Its `Restoring` record has its id, purpose, position and
 sizes. Its `Staging` record, which only copies and replacements have, says how far it is in step
-with the table. The group's flag *is_staging* saves other tables the lookup of that record.
+with the table. The group's flag *has_live_copy* saves other tables the lookup of that record.
 
 Invariants, between two entries:
 
-- *is_staging* is set if and only if the group has a `Staging` record. The record counts only if it
+- *has_live_copy* is set if and only if the group has a `Staging` record. The record counts only if
+it
   has the id of the `Restoring` record. So a restore is cancelled by dropping the latter, and
   `staging_follow` removes the rest within the same entry.
 - The keys below *rest* have been copied, and every entry since has been applied to them too. The
@@ -162,7 +163,7 @@ cdef int staging_begin(MDB_txn *txn, MDB_dbi meta, Group *group, const Restoring
     memcpy(staging.id, restoring.id, RESTORE_ID_SIZE)
     staging.key_size = staging.range_end_size = staging.outdated_size = 0
     _set_rest(&staging, LEASES)
-    group.local.is_staging = True
+    group.local.has_live_copy = True
     return _store(txn, meta, group.id, &staging)
 
 
@@ -177,9 +178,9 @@ cdef int staging_check(MDB_txn *txn, MDB_dbi meta, const Group *group, const Res
 cdef int staging_end(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
     cdef uint8_t[KEY_SIZE] scratch
     cdef MDB_val key
-    if not group.local.is_staging:
+    if not group.local.has_live_copy:
         return 0
-    group.local.is_staging = False
+    group.local.has_live_copy = False
     _key(scratch, group.id, &key)
     cdef int code = delete(txn, meta, &key)
     return 0 if code == MDB_NOTFOUND else code
@@ -283,8 +284,8 @@ cdef int staging_install(MDB_txn *txn, MDB_dbi meta, Group *group, Slice state, 
     memcpy(&restoring.revision_floor, state.data + RESTORING_HEAD_SIZE, sizeof(uint64_t))
     restoring.table = staged[0]
     cdef int code = restoring_store(txn, meta, group.id, &restoring)
-    group.local.is_staging = _parse(_after_head(state), &staging)
-    return code or (_store(txn, meta, group.id, &staging) if group.local.is_staging else 0)
+    group.local.has_live_copy = _parse(_after_head(state), &staging)
+    return code or (_store(txn, meta, group.id, &staging) if group.local.has_live_copy else 0)
 
 
 cdef inline Slice _after_head(Slice state) noexcept nogil:
@@ -303,7 +304,7 @@ cdef int staging_copy(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Group *group, Re
                      or _load(txn, meta, group.id, restoring.id, &staging))
     if code == MDB_NOTFOUND:
         _begin(&staging, command)
-        group.local.is_staging, code = True, 0
+        group.local.has_live_copy, code = True, 0
     elif code == 0 and restoring.purpose != PURPOSE_UNSTATED and command.revision_floor:
         _set_outdated(&staging, UNBOUNDED.data, UNBOUNDED.size)
     if code == 0 and staging.rest_size:

@@ -536,12 +536,12 @@ cdef class StateMachine(BatchWriter):
         if code != 0 or item.group == META_GROUP:
             return code
         code = history_close_gap(&self.tables, txn, group)
-        if code != 0 or not group.local.is_staging:
+        if code != 0 or not group.local.has_live_copy:
             return code
         code = staging_follow(txn, run.data, self.environment.meta, group, message, revision,
                               Slice(run.marks.bytes.data, run.marks.stored_size),
                               Slice(run.deletions.notes.data, run.deletions.notes.size))
-        self.tables.has_garbage |= not group.local.is_staging
+        self.tables.has_garbage |= not group.local.has_live_copy
         return code
 
     cdef int _store_notes(self, MDB_txn *txn) noexcept nogil:

@@ -6,7 +6,9 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 from regatta.base.wire._command cimport PURPOSE_FOLLOWER_COPY
 from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, Promotion
 from regatta.storage._catalogue cimport INCARNATION_SIZE, group_revision, has_upstream_revisions
-from regatta.storage._outcomes cimport SWAP, History, history_begin, history_load, history_store, outcome_store
+from regatta.storage._outcomes cimport (
+    SWAP, History, known_effects_restart, history_load, history_store, outcome_store,
+)
 
 cdef struct Link:               # stored verbatim, little-endian, and followed by the command
     uint64_t revision           # with which the new line begins; the other fields describe the old one
@@ -29,7 +31,7 @@ cdef int line_end(MDB_txn *txn, MDB_dbi meta, Group *group, Slice message, const
             group.meta.key_space.compacted = revision
     if _names_changed_keys(group, finish):
         return _link(txn, meta, group, message, revision)
-    return history_begin(txn, meta, group.id, group.applied_index, True)
+    return known_effects_restart(txn, meta, group.id, group.applied_index, True)
 
 
 cdef bint _names_changed_keys(const Group *group, const Command *finish) noexcept nogil:

@@ -21,7 +21,7 @@ from regatta.storage._lanes cimport Item, item_data
 from regatta.storage._last_write cimport last_write_inherit, last_write_restart
 from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_txn
 from regatta.storage._meta_commands cimport role_update
-from regatta.storage._outcomes cimport history_begin, outcomes_drop
+from regatta.storage._outcomes cimport known_effects_restart, outcomes_drop
 from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._positions cimport positions_replace
 from regatta.storage._record cimport number_write
@@ -118,7 +118,7 @@ cdef int transfer_install(Execution *run, MDB_txn *txn, const Item *item,
     if code == 0:
         code = outcomes_drop(txn, run.tables.meta, item.group, item.index, &all_of_them)
     if code == 0:
-        code = history_begin(txn, run.tables.meta, item.group, item.index, False)
+        code = known_effects_restart(txn, run.tables.meta, item.group, item.index, False)
     if code == 0:
         code = positions_replace(txn, run.tables.meta, item.group, sources)
     if code == 0:

@@ -36,7 +36,7 @@ INSTEAD_OF_KEYS = {"--prefix", "--start", "--end", "--all", "--keys-from"}
 GLUED = re.compile(r"([^=0-9]*[a-z]):?([0-9].*)")  # as in --limit5
 
 
-class Unclear(Exception):
+class UnknownArgument(Exception):
     """An argument is unknown or ambiguous."""
 
 
@@ -61,7 +61,7 @@ def corrections(before: Sequence[str], typed: str, behind: Sequence[str]) -> lis
     try:
         stray, flags = sorted_out(before, parser)
         operands, later_flags = sorted_out(respelt, parser)
-    except Unclear:
+    except UnknownArgument:
         return []
     if stray or (typed.lower() == "set" and any(map(is_special, operands[1:]))):
         return []
@@ -86,7 +86,7 @@ def with_action(command: str, root: Parser, words: Sequence[str]) -> Sequence[st
 
 
 def sorted_out(typed: Sequence[str], parser: Parser) -> tuple[list[str], list[str]]:
-    """Return the operands, and the corrected flags with their values. Raises Unclear."""
+    """Return the operands, and the corrected flags with their values. Raises UnknownArgument."""
     operands: list[str] = []
     flags: list[str] = []
     waiting = deque(typed)
@@ -102,7 +102,7 @@ def sorted_out(typed: Sequence[str], parser: Parser) -> tuple[list[str], list[st
 
 
 def corrected_flag(word: str, waiting: deque[str], parser: Parser) -> str:
-    """Return a flag with its value, which may be the next word. Raises Unclear."""
+    """Return a flag with its value, which may be the next word. Raises UnknownArgument."""
     if word[:2] in parser.flags and word[2:] in (parser.flags[word[:2]].choices or ()):
         word = f"{word[:2]}={word[2:]}"
     elif glued := GLUED.fullmatch(word):
@@ -110,10 +110,10 @@ def corrected_flag(word: str, waiting: deque[str], parser: Parser) -> str:
     typed, equals, value = word.partition("=")
     name = typed if typed in parser.flags else flag_meant(typed, parser)
     if name is None or name not in parser.flags or name in ("-h", "--help"):
-        raise Unclear
+        raise UnknownArgument
     if not equals and parser.flags[name].nargs != 0:
         if not waiting or waiting[0] == "--" or parser.is_flag(waiting[0]):
-            raise Unclear
+            raise UnknownArgument
         equals, value = "=", waiting.popleft()
     return TOKEN if name == "--token" else f"{parser.aliases.get(name, name)}{equals}{value}"
 

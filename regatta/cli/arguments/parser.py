@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 from regatta.base.errors import StartError
 from regatta.cli.arguments.examples import examples_of
 from regatta.cli.arguments.flag_names import DASHES, name_of
-from regatta.cli.exits import Misread
+from regatta.cli.exits import UsageError
 from regatta.cli.formats.grouped_digits import ungrouped
 
 PLAIN = "\0"  # prefix that marks an argument as not a flag; real arguments cannot contain NUL
@@ -145,7 +145,7 @@ class Parser(argparse.ArgumentParser):
         if name not in self.actions:
             problem = f'unknown action: "{name.partition("=")[0]}"' if name else "missing action"
             remedy = f"Give one of {', '.join(self.actions)}; see `{self.prog} --help`."
-            raise Misread(problem, remedy)
+            raise UsageError(problem, remedy)
         options, rest = self.actions[name].parse_known_args(words, namespace)
         options.action = name
         return options, rest
@@ -153,7 +153,7 @@ class Parser(argparse.ArgumentParser):
     def place_of_action(self, words: Sequence[str]) -> int:
         """Return the index of the first operand, or the number of words if there is none.
 
-        Raises Misread for a flag before it that no action has, since it may take a value.
+        Raises UsageError for a flag before it that no action has, since it may take a value.
         """
         flags = {name: flag for one in self.actions.values() for name, flag in one.flags.items()}
         usual = self.actions.get(self.default_action, self)
@@ -169,7 +169,7 @@ class Parser(argparse.ArgumentParser):
                 or word[:2] in flags
                 or name_of(word) in ("help", *self._others)
             ):
-                raise Misread(f"unknown flag: {word.partition('=')[0]}", usual._remedy_for(word))
+                raise UsageError(f"unknown flag: {word.partition('=')[0]}", usual._remedy_for(word))
         return len(words)
 
     def _arranged(self, waiting: deque[str]) -> list[str]:
@@ -203,7 +203,7 @@ class Parser(argparse.ArgumentParser):
         return " " not in name and resembles_flag(word, self)
 
     def _read_flag(self, word: str, waiting: deque[str]) -> list[str]:
-        """Return a flag and its value, which may be the next word. Raises Misread."""
+        """Return a flag and its value, which may be the next word. Raises UsageError."""
         name, equals, value = word.partition("=")
         if word[:2] in self.flags and word[2:] in (self.flags[word[:2]].choices or ()):
             name, equals, value = word[:2], "=", word[2:]  # as in -ojson
@@ -211,15 +211,15 @@ class Parser(argparse.ArgumentParser):
             name = "--help"
         flag = self.flags.get(name)
         if flag is None:
-            raise Misread(f"unknown flag: {name}", self._remedy_for(word))
+            raise UsageError(f"unknown flag: {name}", self._remedy_for(word))
         if name == "-h" and waiting and not self.is_flag(waiting[0]):
-            raise Misread("-h means --help and takes no value", f"Run `{self.prog} --help`.")
+            raise UsageError("-h means --help and takes no value", f"Run `{self.prog} --help`.")
         meant = self.aliases.get(name, name)
         if flag.nargs == 0 and not equals:
             return [meant]
         if flag.nargs == 0:
             if value.lower() not in SWITCHED:
-                raise Misread(f"{name} takes no value", f"Use {name} without a value.")
+                raise UsageError(f"{name} takes no value", f"Use {name} without a value.")
             return [meant] if SWITCHED[value.lower()] else []
         if not equals and waiting and waiting[0] != "--" and not self.is_flag(waiting[0]):
             equals, value = "=", waiting.popleft()
@@ -232,7 +232,7 @@ class Parser(argparse.ArgumentParser):
 
             remedy = f"If {waiting[0]} is its value, write {quoted(f'{name}={waiting[0]}')}."
             raise StartError(f"{name} needs a value", remedy, usage=True)
-        raise Misread(f"{name} needs a value", f"Run `{self.prog} --help` for usage.")
+        raise UsageError(f"{name} needs a value", f"Run `{self.prog} --help` for usage.")
 
     def _remedy_for(self, word: str) -> str:
         """Return the remedy for an unknown flag."""
@@ -250,9 +250,9 @@ class Parser(argparse.ArgumentParser):
         return super()._get_value(action, word.removeprefix(PLAIN))
 
     def error(self, message: str) -> NoReturn:
-        """Raise Misread for an error that argparse detects."""
+        """Raise UsageError for an error that argparse detects."""
         message = message.replace(PLAIN, "")
-        raise Misread(message, f"Run `{self.prog} --help` for usage.")
+        raise UsageError(message, f"Run `{self.prog} --help` for usage.")
 
 
 def revision(text: str) -> int:

@@ -107,7 +107,7 @@ class ObjectConverter:
         left_ms = 0 if ttl_name in ("", key_name, value_name) else time_left(fields[ttl_name])
         self._report_other_fields(fields, {key_name, value_name, ttl_name or key_name}, store)
         if not isinstance(fields[key_name], str):
-            raise no_key(key_name, fields[key_name])
+            raise unusable_key_error(key_name, fields[key_name])
         key = self._part(fields[key_name], key_name, is_encoded=store == "etcd")
         if store == "consul" and "\ufffd".encode() in key:
             self._notes.count(REPLACED, self._json)
@@ -123,7 +123,7 @@ class ObjectConverter:
             raise self._incomplete(fields, KEY)
         found = fields[key_name]
         if not isinstance(found, str):
-            raise no_key(key_name, found)
+            raise unusable_key_error(key_name, found)
         is_number = type(found) is Written and key_name.lower() not in BASE64_PARTS
         key = encoded(found) if is_number else self._part(found, key_name, is_encoded=False)
         left_ms = 0 if ttl_name in ("", key_name) else time_left(fields[ttl_name])
@@ -235,7 +235,7 @@ def entry_among(names: Collection[str]) -> str:
     return next((name for name in names if name.lower().replace("_", "") not in known), "")
 
 
-def no_key(name: str, found: object) -> Refused:
+def unusable_key_error(name: str, found: object) -> Refused:
     """Return the error for a field that cannot be a key, such as MongoDB's {"$oid": "5f"}."""
     remedy = "Choose another field with --columns."
     if inner := fields_of(found):

@@ -12,7 +12,7 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, may_count_keys, table_exists
 from regatta.cli.client.undo_guard import UNDO_HELP, UndoGuard
-from regatta.cli.exits import SUCCESS, Misread
+from regatta.cli.exits import SUCCESS, UsageError
 from regatta.cli.formats import encoding
 from regatta.cli.output import results
 from regatta.cli.output.confirmation import add_yes_flag, is_confirmed
@@ -67,7 +67,7 @@ def check(options: argparse.Namespace, *, has_range: bool) -> None:
         remedy = "Is a shell variable empty? To delete all keys, use --all."
         raise StartError(problem, remedy, usage=True)
     if not (options.keys or has_range or options.all):
-        raise Misread("missing keys to delete: give keys, --prefix, --start, --end or --all")
+        raise UsageError("missing keys to delete: give keys, --prefix, --start, --end or --all")
     if bool(options.keys) + has_range + options.all != 1:
         remedy = "Give only one of: keys, --prefix, --start and --end, --all."
         raise StartError("conflicting arguments select the keys to delete", remedy, usage=True)

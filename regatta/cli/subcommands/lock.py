@@ -15,7 +15,7 @@ from regatta.cli.arguments.times import ttl, waiting_time
 from regatta.cli.client import target
 from regatta.cli.client.connection import async_client_of, create_client, errors_explained
 from regatta.cli.client.target import Target
-from regatta.cli.exits import CONDITION_FALSE, INTERRUPTED, WRONG_USAGE, CommandError, Misread
+from regatta.cli.exits import CONDITION_FALSE, INTERRUPTED, WRONG_USAGE, CommandError, UsageError
 from regatta.cli.formats import encoding
 from regatta.cli.output.text import print_notice
 from regatta.cli.processes import control
@@ -68,7 +68,7 @@ def run(arguments: Sequence[str]) -> int:
     arguments, command = split(arguments)
     options = parser().parse_args(arguments)
     if not command or not command[0]:
-        raise Misread("missing command", "Put the command after --, as in: -- make test")
+        raise UsageError("missing command", "Put the command after --, as in: -- make test")
     if not options.name:
         raise CommandError("the lock name is empty", exit_code=WRONG_USAGE)
     check_there(command)

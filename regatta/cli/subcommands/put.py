@@ -13,7 +13,7 @@ from regatta.cli.arguments.parser import Parser, revision
 from regatta.cli.arguments.times import ttl
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected
-from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError, Misread
+from regatta.cli.exits import CONDITION_FALSE, SUCCESS, CommandError, UsageError
 from regatta.cli.formats import encoding
 from regatta.cli.output import results
 from regatta.cli.output.pairs import VALUE, add_format_flag, print_pairs
@@ -138,7 +138,7 @@ def check_standard_input() -> None:
     """Raise StartError unless a missing value can be read from standard input."""
     remedy = "Give a value, @FILE, or - to read standard input."
     if sys.stdin is None or sys.stdin.isatty():
-        raise Misread("missing value", remedy)
+        raise UsageError("missing value", remedy)
     # xargs and cron attach /dev/null, so a forgotten value would otherwise erase the old one.
     if stat.S_ISCHR(os.fstat(0).st_mode):
         raise StartError("missing value", remedy, usage=True)

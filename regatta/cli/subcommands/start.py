@@ -11,7 +11,7 @@ from regatta.base.files import warn_if_exposed
 from regatta.cli import installation
 from regatta.cli.arguments.flag_names import name_of
 from regatta.cli.arguments.node_settings import gather, secrets_in
-from regatta.cli.exits import FAILED, SUCCESS, Misread
+from regatta.cli.exits import FAILED, SUCCESS, UsageError
 from regatta.cli.output.text import discard
 from regatta.cli.registry import COMMANDS, listed, overview
 from regatta.config import FLAGS, LEADER_DEFAULTS, Settings
@@ -48,14 +48,14 @@ or else is the first config.yaml, .yml, .json, .toml, .properties, .ini or .env 
 def run(arguments: Sequence[str]) -> int:
     """Start a node, or print the help or version; return the exit code. Raises StartError."""
     if len(arguments) > 2 and arguments[0] == "-h" and is_host(arguments[1]):
-        raise Misread("-h means --help and takes no value", "Run `regatta --help`.")
+        raise UsageError("-h means --help and takes no value", "Run `regatta --help`.")
     if list(arguments) == ["help"]:
         return print_output(overview())
     role = arguments[0] if arguments and arguments[0] in ROLES else ""
     try:
         given, words = FLAGS.read(arguments[1:] if role else arguments)
     except StartError as error:
-        raise misplaced_command(arguments) or Misread(str(error), error.remedy) from None
+        raise misplaced_command(arguments) or UsageError(str(error), error.remedy) from None
     hide(secrets_in(given))
     if words[:1] == ["help"] and words[1:] not in ([], ["leader"], ["follower"]):
         raise unknown_command(words[1])
@@ -68,7 +68,7 @@ def run(arguments: Sequence[str]) -> int:
     if words:
         # The value of key=value is not shown: it may be a password.
         shown = words[0].partition("=")[0]
-        raise Misread(f'unexpected argument: "{shown}"', remedy_for(words[0]))
+        raise UsageError(f'unexpected argument: "{shown}"', remedy_for(words[0]))
     settings, path = gather(given, os.environ, *([LEADER_DEFAULTS] if role else []))
     if role == "follower" and not settings.replication.leaders:
         remedy = "Add --replication.leader-address=https://HOST:8443, using a node's API port."
@@ -125,7 +125,7 @@ def set_core_dumps(*, allowed: bool) -> None:
     resource.setrlimit(resource.RLIMIT_CORE, (hard, hard) if allowed else (0, 0))
 
 
-def misplaced_command(arguments: Sequence[str]) -> Misread | None:
+def misplaced_command(arguments: Sequence[str]) -> UsageError | None:
     """Return the error for a line that has an unknown flag because it is not meant for a node."""
     from regatta.cli.arguments.suggestion import LEADING, place_of_command  # slow to import
 
@@ -136,13 +136,13 @@ def misplaced_command(arguments: Sequence[str]) -> Misread | None:
     word = arguments[place]
     if word in COMMANDS:
         flag = arguments[0].partition("=")[0]
-        return Misread(f"{flag} comes before the command {word}", "Flags go after the command.")
+        return UsageError(f"{flag} comes before the command {word}", "Flags go after the command.")
     return None if word in (*ROLES, "help") else unknown_command(word)
 
 
-def unknown_command(word: str) -> Misread:
+def unknown_command(word: str) -> UsageError:
     """Return the error for a word in the place of a command. Its value may be a password."""
-    return Misread(f'unknown command: "{word.partition("=")[0]}"', remedy_for(word))
+    return UsageError(f'unknown command: "{word.partition("=")[0]}"', remedy_for(word))
 
 
 def is_host(word: str) -> bool:

@@ -12,7 +12,7 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.arguments.times import ttl
 from regatta.cli.client import target
 from regatta.cli.client.connection import connected, may_count_keys
-from regatta.cli.exits import NOT_FOUND, SUCCESS, Misread
+from regatta.cli.exits import NOT_FOUND, SUCCESS, UsageError
 from regatta.cli.formats import encoding
 from regatta.cli.output import results
 from regatta.cli.output.text import print_notice
@@ -34,7 +34,7 @@ def run(arguments: Sequence[str]) -> int:
     decode = encoding.decoder(options)
     keys, chosen = [decode(key) for key in options.keys], ranges.chosen(options, decode)
     if bool(keys) == any(chosen.values()):
-        raise Misread("give exactly one of: keys to renew, --prefix, or --start and --end")
+        raise UsageError("give exactly one of: keys to renew, --prefix, or --start and --end")
     with connected(options) as client:
         from regatta_client.blocking.bulk import as_one_change, last_revision
 

@@ -249,9 +249,9 @@ class Driver:
         if self.storage.failure:
             self._crash_report.write(self.storage.failure)
             raise StartError(self.storage.failure, "Check the disk and start again.")
-        if self.storage.stall:
+        if self.storage.stall_reason:
             raise StartError(
-                f"cannot recover the log and data: {self.storage.stall}",
+                f"cannot recover the log and data: {self.storage.stall_reason}",
                 "Free disk space and start again.",
             )
         if idle_s > limits.storage_timeout_s:
@@ -421,7 +421,11 @@ class Driver:
             return "its disk is full"
         if self._log_is_slow:
             return stuck
-        return f"its disk rejects writes: {self.storage.stall}" if self.storage.stall else ""
+        return (
+            f"its disk rejects writes: {self.storage.stall_reason}"
+            if self.storage.stall_reason
+            else ""
+        )
 
     @property
     def _is_out_of_space(self) -> bool:
@@ -429,12 +433,12 @@ class Driver:
 
         A stall alone does not prove that: a broken disk may report the same error.
         """
-        return bool(self.storage.stall) and not self.admission.can_grow
+        return bool(self.storage.stall_reason) and not self.admission.can_grow
 
     @property
-    def stall(self) -> str:
+    def stall_reason(self) -> str:
         """Why writes are waiting for the disk; empty if they are not."""
-        return "the disk is full" if self._is_out_of_space else self.storage.stall
+        return "the disk is full" if self._is_out_of_space else self.storage.stall_reason
 
     def on_messages(self, messages: list[tuple[int, Message]]) -> None:
         """Handle a peer's messages, each with its group. Those for unknown groups are dropped.
@@ -753,7 +757,7 @@ class Driver:
     def _check_storage(self) -> None:
         """Check the storage for free space, checkpoints and failures."""
         self._look = None
-        self.storage.hurry_checkpoints()
+        self.storage.request_checkpoints_now()
         batches = self.storage.machine.batches
         if batches != self._batches_seen:
             self._batches_seen = batches
@@ -833,7 +837,7 @@ class Driver:
 
     def _note_stall(self) -> None:
         """Log once when writes stall, and once when they resume."""
-        reason = self.stall
+        reason = self.stall_reason
         if reason:
             # A finished checkpoint calls this method again, so only the first one is immediate.
             self.storage.checkpointer.ask(at_once=not self._stalled)

@@ -59,16 +59,19 @@ def drop_origin_condition(command: Command) -> None:
         command.meta.ClearField("upstream")
 
 
-def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[Command.Source]:
+def sources_of(
+    positions: Iterable[Position], *, is_conditional: bool = False
+) -> list[Command.Source]:
     """Return Kafka positions for the field `positions` of a command.
 
-    With *in_turn*, the command has no effect if the table is already past one of the positions.
+    With *is_conditional*, the command has no effect if the table is already past one of the
+    positions.
     """
     return [
         Command.Source(
             topic=one.topic,
             partition=one.partition,
-            previous=one.next if in_turn else 0,
+            previous=one.next if is_conditional else 0,
             next=one.next,
             applied=one.applied,
             skipped=one.skipped,

@@ -33,7 +33,7 @@ given_up_at_once = 10  # groups handed over per tick by a node without a majorit
 ticked_at_once = 64  # if more groups are awake, each gets several ticks at a time
 
 
-class Awake:
+class GroupClock:
     """The clock of a group that is awake."""
 
     __slots__ = ("last_index", "now", "since", "tick")
@@ -74,7 +74,7 @@ class Ticker:
         self._broken: dict[Replica, None] = {}
         self._staleness = Staleness()
         self.elections = Elections(handler, node, self.conditions)
-        self._awake: dict[Replica, Awake] = {}  # in the order of their next ticks
+        self._awake: dict[Replica, GroupClock] = {}  # in the order of their next ticks
         self._asleep: dict[Replica, int] = {}  # with each group's leader
         self._leaderless: dict[Replica, int] = {}  # with the tick at which the leader was lost
         self._lost_leaders: dict[Replica, int] = {}  # of groups in which this node cannot campaign
@@ -126,7 +126,7 @@ class Ticker:
                 self._awake[replica] = awake
                 self._tick_one(replica, awake)
 
-    def _tick_one(self, replica: Replica, awake: Awake) -> None:
+    def _tick_one(self, replica: Replica, awake: GroupClock) -> None:
         """Tick a group up to the current time."""
         # A group that is waiting for its turn to campaign must not time out on its own.
         heard = 0 if replica in self.elections else self._tick - awake.tick
@@ -210,7 +210,7 @@ class Ticker:
 
     def add(self, replica: Replica) -> None:
         """Tick a replica from now on."""
-        self._awake[replica] = Awake(replica.core.last_index, self._now, self._tick)
+        self._awake[replica] = GroupClock(replica.core.last_index, self._now, self._tick)
 
     def begin(self, replica: Replica) -> None:
         """Tick a replica that knows no leader, and plan an election."""
@@ -352,7 +352,7 @@ class Ticker:
 
     # Sleep.
 
-    def _put_to_sleep(self, replica: Replica, awake: Awake) -> bool:
+    def _put_to_sleep(self, replica: Replica, awake: GroupClock) -> bool:
         """Put a group to sleep if this node leads it and it has been idle for a while.
 
         A group that is waiting for its turn to campaign also sleeps, unless a request is waiting.

@@ -15,7 +15,7 @@ from regatta_client.blocking.restore import METHOD
 from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
 from regatta_client.pb.replication_pb2 import SnapshotChunk
-from regatta_client.settings import endless_s
+from regatta_client.settings import no_timeout_s
 
 STATUS = "/regatta.v1.Cluster/Status"
 short_timeout_s = 5.0  # for a call without records
@@ -54,7 +54,7 @@ class EtcdUpload:
         self._failure = None
         try:
             response = self._nodes.upload(
-                METHOD, self._messages, RestoreResponse, timeout_s=endless_s
+                METHOD, self._messages, RestoreResponse, timeout_s=no_timeout_s
             )
         except KeyboardInterrupt:
             self._discard()

@@ -23,7 +23,7 @@ from regatta.kafka.decoding.protocol import TRUNCATE, Rows
 from regatta.kafka.descriptions import Descriptions, unix_ms
 from regatta.kafka.gaps import Gaps
 from regatta.kafka.hints import first_value, framing_hint
-from regatta.kafka.obstacles import Obstacle, obstacle_at
+from regatta.kafka.obstacles import TopicBlocker, obstacle_at
 from regatta.kafka.previous_rows import has_expired, stored_rows
 from regatta.kafka.skips import log_skips
 from regatta.kafka.topic import Topic
@@ -188,7 +188,7 @@ class Batcher:
 
     def truncate(
         self, client: Client, topic: Topic, record: Message, source_table: int
-    ) -> Obstacle | None:
+    ) -> TopicBlocker | None:
         """Submit a truncate, or return why not. Raises KafkaException or Unavailable."""
         (partition, offset), count = place_of(record), len(partitions_in(client, topic.name))
         can_check = self._engine.peers.all_have(CHECKED_TOPICS)

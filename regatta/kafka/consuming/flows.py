@@ -13,7 +13,7 @@ from regatta.kafka._order import RecentKeys
 from regatta.kafka._topic_batch import Cursor, TopicBatch
 from regatta.kafka.feed import Feed
 from regatta.kafka.lookahead import Lookaheads
-from regatta.kafka.obstacles import OF_TABLES, SPACE, Obstacle
+from regatta.kafka.obstacles import OF_TABLES, SPACE, TopicBlocker
 from regatta.kafka.ordering import Ordering
 from regatta.kafka.partitions import partitions_of
 from regatta.kafka.refills import table_obstacle
@@ -84,7 +84,7 @@ class Flows:
         """Hold a topic after an error. It is retried from the stored positions."""
         is_conflict = isinstance(error, Aborted)
         if isinstance(error, ResourceExhausted):
-            topic.obstacle = Obstacle(SPACE, f"waiting: {error}")
+            topic.obstacle = TopicBlocker(SPACE, f"waiting: {error}")
         if error.reason == Reason.QUOTA_EXCEEDED:
             self.lookaheads.require(topic, clock.monotonic(), frees_quota=True)
         else:
@@ -102,7 +102,7 @@ class Flows:
             self.hold(client, topic, Aborted("the topic was recreated"))
         topic.id = topic_id or topic.id
 
-    def block(self, client: Client, topic: Topic, obstacle: Obstacle) -> None:
+    def block(self, client: Client, topic: Topic, obstacle: TopicBlocker) -> None:
         """Hold a topic, and say why. It is retried from the stored positions."""
         topic.error_count += topic.obstacle is None
         topic.block(obstacle, clock.monotonic())

@@ -62,7 +62,7 @@ class Poller:
         self._listed_s = 0.0
         self._wake = asyncio.Event()
 
-    def hurry(self, name: bytes) -> None:
+    def poll_now(self, name: bytes) -> None:
         """Poll a table immediately, because it has changed."""
         if table := self._tables.get(name):
             table.due_s = 0.0

@@ -84,7 +84,7 @@ class RoleKeeper(WritePolicy):
     def _misplaced_names(self) -> list[bytes]:
         """Return the tables whose replicas on this node have another role than the cluster."""
         tables = self._engine.tables
-        names = tables.followed if self.role.leads else tables.surrendered
+        names = tables.followed if self.role.leads else tables.handing_over
         for name in list(names):
             tables.note_origin(name)
         return [] if self.role.cause is RoleCause.FLAGS else list(names)
@@ -172,7 +172,7 @@ class RoleKeeper(WritePolicy):
             self.changed_s = clock.monotonic()
             if role.state is RoleState.HANDING_OVER:
                 log.warning("handing the writes over to the cluster at %s", role.addresses[0])
-        self._engine.tables.note_surrendered()
+        self._engine.tables.note_handing_over()
         for listener in self.listeners:
             listener(before)
 
@@ -260,7 +260,7 @@ class RoleKeeper(WritePolicy):
             return True
         return not is_followed if name in tables else name in self.reserved_names
 
-    def is_surrendered(self, name: bytes) -> bool:
+    def must_follow(self, name: bytes) -> bool:
         """Return whether a table must follow, even if its own log does not say so yet."""
         role = self.role
         if role.leads or role.cause is RoleCause.FLAGS or name in self.local_names:

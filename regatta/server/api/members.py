@@ -128,7 +128,7 @@ class Members:
         response = MembersResponse()
         for member in members:
             groups = reconciler.unfinished(member.id) if reconciler is not None else []
-            is_there = reconciler is None or reconciler.is_reachable(member.id)
+            is_reachable = reconciler is None or reconciler.is_reachable(member.id)
             copied_bytes, copying_bytes = engine.status.transferred_bytes(member.id)
             status = MemberStatus(
                 id=member.id,
@@ -138,7 +138,7 @@ class Members:
                 version=member.version,
                 role=members_pb2.Member.Role.Name(member.role).lower(),
                 replaces=member.replaces if member.replaces in ids else 0,
-                is_there=is_there,
+                is_there=is_reachable,
                 table_count=len(engine.tables),
                 unfinished_count=len(groups),
                 unfinished=engine.status.names_of(groups[:unfinished_named_max]),
@@ -151,7 +151,9 @@ class Members:
                 status.problem = problem_of(engine)
                 status.disk_free_bytes, status.disk_bytes = disk_space_of(engine)
             if reconciler is not None and groups:
-                status.waits_for = reconciler.waits_for(groups) if is_there else f"node {member.id}"
+                status.waits_for = (
+                    reconciler.waits_for(groups) if is_reachable else f"node {member.id}"
+                )
             response.members.append(status)
         return response
 
@@ -160,8 +162,8 @@ def problem_of(engine: Engine) -> str:
     """Return why a serving node is not ready, in one line, or ""."""
     if engine.status.failure:
         return f"storage has failed: {engine.status.failure}"
-    if engine.status.stall:
-        return f"writes are waiting: {engine.status.stall}"
+    if engine.status.stall_reason:
+        return f"writes are waiting: {engine.status.stall_reason}"
     return engine.status.lag if engine.peers.reconciler is not None else ""
 
 

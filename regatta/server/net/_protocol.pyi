@@ -3,13 +3,13 @@ from collections.abc import Callable
 from typing import Self, final
 
 from regatta.base.http2 import Call, NativeHandler
-from regatta.server.net._sweep import Swept
+from regatta.server.net._sweep import SweptConnection
 from regatta.server.net.client_identity import Peer
 from regatta.server.net.connection_limit import Slot
 from regatta.server.net.listener import Listener
 
 @final
-class Connection(Swept, asyncio.BufferedProtocol):
+class Connection(SweptConnection, asyncio.BufferedProtocol):
     """An accepted connection, with HTTP/2 or HTTP/1.1."""
 
     def __new__(

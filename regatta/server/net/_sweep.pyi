@@ -4,7 +4,7 @@ from typing import Self, final
 from typing_extensions import disjoint_base
 
 @disjoint_base
-class Swept:
+class SweptConnection:
     """Base class of connections that a Sweeper checks."""
 
 @final

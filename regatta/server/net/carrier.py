@@ -6,7 +6,7 @@ from typing import Protocol, cast
 output_bytes = 256 << 10  # of one write
 
 
-class Carried(Protocol):
+class ClientSession(Protocol):
     """An HTTP/2 client session, which has no socket."""
 
     @property
@@ -26,7 +26,7 @@ class Carried(Protocol):
 class Carrier(asyncio.Protocol):
     """The asyncio protocol of an HTTP/2 client connection."""
 
-    client: Carried  # set by subclasses; it may call `flush_soon`
+    client: ClientSession  # set by subclasses; it may call `flush_soon`
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()

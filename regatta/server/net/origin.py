@@ -145,7 +145,7 @@ class Guard:
                 )
         return ""
 
-    def checked_calls(self, on_call: Callable[[Call], None]) -> Callable[[Call], None]:
+    def guard_calls(self, on_call: Callable[[Call], None]) -> Callable[[Call], None]:
         """Return a handler for calls that rejects them or passes them to *on_call*."""
 
         def check(call: Call) -> None:

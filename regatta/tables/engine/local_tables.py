@@ -95,7 +95,7 @@ class Tables:
         self.hidden: dict[bytes, Replica] = {}  # neither intact nor damaged includes these
         self.can_hide: Callable[[], bool] = bool  # whether all members support hidden tables
         self.followed: set[bytes] = set()  # tables replicated from a leader cluster
-        self.surrendered: set[bytes] = set()  # those of them that may not have that role yet
+        self.handing_over: set[bytes] = set()  # those of them that may not have that role yet
         self._policy = WritePolicy()
         self.role_record = role_record.RoleRecord()
         self.cluster_id = b""  # identifies this cluster to others; empty until it is needed
@@ -130,7 +130,7 @@ class Tables:
     def set_policy(self, policy: WritePolicy) -> None:
         """Let *policy* decide which tables accept writes."""
         self._policy = policy
-        self.note_surrendered()
+        self.note_handing_over()
 
     def close(self) -> None:
         """Stop opening tables."""
@@ -164,7 +164,7 @@ class Tables:
     def is_changing_role(self, name: bytes) -> bool:
         """Return whether a table is about to follow a leader cluster, or to accept writes."""
         return self.is_followed(name) and (
-            name in self.surrendered or self._policy.is_starting_writes
+            name in self.handing_over or self._policy.is_starting_writes
         )
 
     def stored_states(self) -> list[TableState]:
@@ -301,15 +301,15 @@ class Tables:
         with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
             if (table := snapshot.find(name)) is None:
                 return
-            is_surrendered = table.meta.upstream is None and self._policy.is_surrendered(name)
-            (self.surrendered.add if is_surrendered else self.surrendered.discard)(name)
-            is_followed = is_surrendered or table.meta.upstream is not None
+            must_follow = table.meta.upstream is None and self._policy.must_follow(name)
+            (self.handing_over.add if must_follow else self.handing_over.discard)(name)
+            is_followed = must_follow or table.meta.upstream is not None
             (self.followed.add if is_followed else self.followed.discard)(name)
 
-    def note_surrendered(self) -> None:
+    def note_handing_over(self) -> None:
         """Stop the writes to all tables that must follow under the cluster's role."""
-        names = set(filter(self._policy.is_surrendered, self.groups())) - self.followed
-        self.surrendered |= names
+        names = set(filter(self._policy.must_follow, self.groups())) - self.followed
+        self.handing_over |= names
         self.followed |= names
 
     def _follow(self, entries: list[Entry], results: list[Result]) -> None:
@@ -359,7 +359,7 @@ class Tables:
                 self._driver.close_table(tables.pop(name))
                 del self._names[group]
                 self.followed.discard(name)
-                self.surrendered.discard(name)
+                self.handing_over.discard(name)
                 if self.on_closed is not None:
                     self.on_closed(group)
 

@@ -61,9 +61,9 @@ class EngineStatus:
         return self._driver.storage.failure
 
     @property
-    def stall(self) -> str:
+    def stall_reason(self) -> str:
         """Why writes are waiting for the disk; empty if they are not."""
-        return self._driver.stall
+        return self._driver.stall_reason
 
     @property
     def last_backup_ms(self) -> int:

@@ -30,7 +30,7 @@ class WritePolicy:
         """Return whether this cluster runs the writes to a table itself; it need not exist."""
         return True
 
-    def is_surrendered(self, name: bytes) -> bool:
+    def must_follow(self, name: bytes) -> bool:
         """Return whether a table must follow, even if its own log does not say so yet."""
         return False
 

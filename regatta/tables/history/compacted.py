@@ -17,8 +17,8 @@ from regatta.tables.history.lineage import last_write
 from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.logged_commands import decode_logged
 from regatta.tables.history.revisions import (
-    history_begin,
     index_of,
+    known_effects_begin,
     lines_of,
     newest_revision,
     revision_at_index,
@@ -82,7 +82,7 @@ def revision_logged_by(
 ) -> int:
     """Return the last revision that the log shows to be written by a time; 0 for none."""
     for line in lines_of(snapshot, table):
-        begin = history_begin(snapshot, replica, line)
+        begin = known_effects_begin(snapshot, replica, line)
         if begin > line.applied_index:
             break
         low, high = revision_at_index(snapshot, replica, line, begin), newest_revision(line)

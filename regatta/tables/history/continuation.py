@@ -10,9 +10,9 @@
 
 A position belongs to a line of history, which ends with every change that the log cannot replay.
 A reset, a restore and a recovery give the table a new incarnation. They, a follower's new copy, a
-rewind, an installed snapshot and a raised revision also move `history_begin` to their own index. A
-promotion leaves a gap in the revisions. A node that goes back to a copy of its directories records
-nothing, so a position that outlives a process must identify its last entry (see `lineage`).
+rewind, an installed snapshot and a raised revision also move `known_effects_begin` to their own
+index. A promotion leaves a gap in the revisions. A node that goes back to a copy of its directories
+records nothing, so a position that outlives a process must identify its last entry (see `lineage`).
 
 A swap that names the keys that it changes links two lines for readers of other keys (see `swaps`).
 A compaction of the history ends no line, but hides its earlier changes (see `compacted`).
@@ -44,8 +44,8 @@ from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.reading import check_known
 from regatta.tables.history.revisions import (
     has_upstream_revisions,
-    history_begin,
     index_of,
+    known_effects_begin,
     line_of,
     newest_revision,
     revision_at_index,
@@ -208,7 +208,7 @@ def is_on_line(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, incarnation: bytes, index: int
 ) -> bool:
     """Return whether the log has everything that has changed the table since an index."""
-    return incarnation in (b"", table.incarnation) and index >= history_begin(
+    return incarnation in (b"", table.incarnation) and index >= known_effects_begin(
         snapshot, replica, table
     )
 
@@ -221,7 +221,7 @@ def check_index(
         raise TableReplaced
     if position.log_index > table.applied_index:
         raise PositionAhead(f"the table has only entry {table.applied_index}")
-    check_known(position.log_index, history_begin(snapshot, replica, table))
+    check_known(position.log_index, known_effects_begin(snapshot, replica, table))
     if (theirs := position.fingerprint) is None:
         return
     own = fingerprint_of(replica, table, position.log_index)

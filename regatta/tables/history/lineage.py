@@ -22,8 +22,8 @@ from regatta.tables.history._entry_batches import write_time
 from regatta.tables.history.log_reader import LogReader
 from regatta.tables.history.logged_commands import decode_logged
 from regatta.tables.history.revisions import (
-    history_begin,
     index_of,
+    known_effects_begin,
     log_after,
     newest_revision,
     next_batch,
@@ -127,7 +127,10 @@ def last_write(
     is_newest = revision == newest_revision(table)
     if index < table.applied_index and segment_after(snapshot, table, index).is_followed:
         index += 1  # the revision may lie within this batch
-    begin, (cached_index, cached_ms) = history_begin(snapshot, replica, table), replica.last_write
+    begin, (cached_index, cached_ms) = (
+        known_effects_begin(snapshot, replica, table),
+        replica.last_write,
+    )
     is_cached = is_newest and begin <= cached_index <= index
     reached = index
     for entry in entries_back(replica, index, cached_index if is_cached else begin):
@@ -145,7 +148,7 @@ def last_write(
 
 def first_write_ms(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
     """Return the time of the write with which the known changes begin, or 0 if it is unknown."""
-    begin = history_begin(snapshot, replica, table)
+    begin = known_effects_begin(snapshot, replica, table)
     entry = next(entries_back(replica, begin, replica.log.compacted_index), None)
     if entry is None or entry.kind:
         return 0
@@ -168,7 +171,7 @@ def has_no_write(
     """Return whether the log shows that a table had no write from its creation to a revision."""
     with suppress(OutOfRange):
         index = index_of(snapshot, replica, table, revision)
-        for entry in entries_back(replica, index, history_begin(snapshot, replica, table)):
+        for entry in entries_back(replica, index, known_effects_begin(snapshot, replica, table)):
             if write_time(snapshot, replica.id, entry, revision) is not None:
                 break
             if entry.index == table.first_index:

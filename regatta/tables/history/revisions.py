@@ -99,7 +99,7 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
 
     Raises OutOfRange if they are no longer known.
     """
-    low = history_begin(snapshot, replica, table)
+    low = known_effects_begin(snapshot, replica, table)
     segment = next(
         one
         for one in segments(snapshot, table)
@@ -195,7 +195,7 @@ def last_promotion(snapshot: ReadSnapshot, table: TableState) -> Promotion | Non
     return next(filter(None, (one.meta.promotion for one in lines_of(snapshot, table))), None)
 
 
-def history_begin(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
+def known_effects_begin(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:
     """Return the log index after which the changes made by entries are still known."""
     # The log is compacted before the outcomes, so the snapshot has the outcome of every entry.
     return max(replica.log.compacted_index, line_of(snapshot, table))

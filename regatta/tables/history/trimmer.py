@@ -53,7 +53,7 @@ class HistoryBounds:
         return 0 if option == HISTORY_OFF else option or math.ceil(self.retention_s * 1000)
 
 
-class Kept(NamedTuple):
+class RetainedHistory(NamedTuple):
     """The history of a table name."""
 
     usage: HistoryUsage
@@ -89,7 +89,7 @@ class HistoryTrimmer:
         self.heard_points: list[undo_points.UndoPoint] = []  # those of the leader cluster
         self.has_heard_points = asyncio.Event()  # the catalogue may lack some of them
         self._points_record, self._points_until_ms = b"", math.inf
-        self._kept: dict[bytes, Kept] = {}
+        self._kept: dict[bytes, RetainedHistory] = {}
         self._due: list[tuple[int, bytes]] = []  # a heap; it may have outdated entries
         self._stale: set[bytes] = set()  # names to look at again
         self._wake = asyncio.Event()
@@ -279,7 +279,7 @@ class HistoryTrimmer:
         if len(self._due) > 2 * len(self._kept) + tables_per_iteration:
             self._due = sorted((kept.due_ms, one) for one, kept in self._kept.items())
 
-    def _load(self, snapshot: ReadSnapshot, name: bytes) -> Kept | None:
+    def _load(self, snapshot: ReadSnapshot, name: bytes) -> RetainedHistory | None:
         try:
             timeline, usage = Timeline(snapshot, name), history_usage(snapshot, name)
             retention_ms = self.bounds.retention_ms(timeline.retention_option)
@@ -292,7 +292,9 @@ class HistoryTrimmer:
         if timeline.table is not None:
             self.holds.clear_stale(timeline.table)
         protected = eras[0].revision if eras else NO_HOLD
-        return usage and plan and Kept(usage, timeline.group, retention_ms, protected, plan)
+        return (
+            usage and plan and RetainedHistory(usage, timeline.group, retention_ms, protected, plan)
+        )
 
     def _points_of(self, timeline: Timeline) -> list[undo_points.UndoPoint]:
         """Return the points of a name, except those that ended with switching its history off."""

@@ -22,8 +22,8 @@ def purpose_of(table: TableState, record: RestoreState) -> Purpose:
     if record.purpose:
         return Purpose(record.purpose)
     if record.id.startswith(CLIENT_PREFIX):
-        return Purpose.SYNC if table.is_staging else Purpose.REPLACEMENT
-    if table.is_staging:
+        return Purpose.SYNC if table.has_live_copy else Purpose.REPLACEMENT
+    if table.has_live_copy:
         return Purpose.ROLLBACK
     return Purpose.RESTORE if table.meta.upstream is None else Purpose.FOLLOWER_COPY
 

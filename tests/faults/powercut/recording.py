@@ -125,7 +125,7 @@ class Replay:
         self.fed: dict[int, int] = {}  # acknowledged offset of each partition of the fed table
         self.remade = ("deleted", 0)  # last reported state and index of the recreated table
         self.has_served = False
-        self.is_staging = False  # a rollback is under way
+        self.has_live_copy = False  # a rollback is under way
         self._past = KnownPast()
         self._floors = recording.floors
         self._reached_count = 0
@@ -229,7 +229,7 @@ class Replay:
         elif word == "starting":
             self._starting, self._compacting = True, False
             self._log_turns_left = self._checkpoints_left = 0
-            self._is_checkpointing = self.is_staging = False
+            self._is_checkpointing = self.has_live_copy = False
         elif word == "killed":
             self._compare(self.recording.directory / arguments[0])
 
@@ -242,7 +242,7 @@ class Replay:
 
     def _take_step(self, word: str, prefix: str, digest: str, *numbers: str) -> None:
         if prefix == rewinding.ROLLED_BACK:
-            self.is_staging = word == "staging"
+            self.has_live_copy = word == "staging"
         newest, key = self._past.newest, prefix.encode()
         if word == "reached":
             self._past.states.append(State(rewinding.TABLE, key, int(numbers[0]), digest))

@@ -159,7 +159,7 @@ def test_acknowledged_writes_survive_power_cuts(recordings: list[Recording], scr
 
 
 @pytest.mark.timeout(300 + CUT_COUNT)
-@pytest.mark.parametrize("activity", ["is_staging", "is_trimming"])
+@pytest.mark.parametrize("activity", ["has_live_copy", "is_trimming"])
 @pytest.mark.long
 def test_history_survives_power_cuts(
     recordings: list[Recording], scratch: Path, activity: str

@@ -6,7 +6,7 @@ import pytest
 
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser
-from regatta.cli.exits import Misread
+from regatta.cli.exits import UsageError
 from regatta.cli.registry import COMMANDS, module_of
 
 
@@ -85,11 +85,11 @@ def test_misspelt_flag_is_never_treated_as_operand(name: str) -> None:
             for slip in slips(flag):
                 shown = slip.partition("=")[0]
                 if shown not in found.flags:
-                    with pytest.raises(Misread, match=f"^unknown flag: {shown}$"):
+                    with pytest.raises(UsageError, match=f"^unknown flag: {shown}$"):
                         found.parse_args([slip])
 
 
 def test_argparse_suggests_no_action() -> None:
-    with pytest.raises(Misread) as caught:
+    with pytest.raises(UsageError) as caught:
         module_of("members").parser().parse_args(["demote", "1"])
     assert "maybe" not in str(caught.value)

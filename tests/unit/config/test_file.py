@@ -15,7 +15,7 @@ from regatta.config import FLAGS, Settings, load
 from regatta.config.config_file import find_files, known_flags, read_file
 from regatta.config.environment import names_of, read_environment
 from regatta.config.file_formats import PARSERS
-from regatta.config.flags import Address, Flag, Given, resolve_flag
+from regatta.config.flags import Address, Flag, FlagInput, resolve_flag
 from testing.selection import examples
 
 fuzz_examples = int(os.environ.get("REGATTA_FUZZ_EXAMPLES", "40"))  # per format
@@ -183,7 +183,7 @@ def test_precedence_is_flag_environment_file_default(tmp_path: Path, flag: Flag)
         for present in combinations(SOURCES, count):
             found = FLAGS.resolve(*(sources[name] for name in present))[flag.name]
             text = texts[present[0]]
-            assert found == resolve_flag(flag, Given([text], "")), present
+            assert found == resolve_flag(flag, FlagInput([text], "")), present
 
 
 @pytest.mark.parametrize(
@@ -419,7 +419,7 @@ def test_file_writable_by_others_is_used_only_if_named_explicitly(
     with pytest.raises(StartError, match="is writable by another user") as caught:
         gather({}, {})
     assert "--config=config.yaml" in caught.value.remedy
-    named = {"config": Given(["config.yaml"], "--config")}
+    named = {"config": FlagInput(["config.yaml"], "--config")}
     assert gather(named, {})[1] == path
     path.chmod(0o644)
     assert gather({}, {})[1] == path

@@ -9,7 +9,7 @@ import pytest
 
 from regatta.config import load
 from regatta.config.endpoint import parse_endpoint
-from regatta.config.flags import Given
+from regatta.config.flags import FlagInput
 from regatta.node.banner import announce, banner, reboot_risk
 
 ROOT = Path(__file__).parents[3]
@@ -28,7 +28,7 @@ ROOT = Path(__file__).parents[3]
     ],
 )
 def test_banner_shows_commands_that_reach_node(listening: str, curl: str, grpcurl: str) -> None:
-    reflection = {"api.reflection-api": Given(["true"], "here")}
+    reflection = {"api.reflection-api": FlagInput(["true"], "here")}
     endpoint = parse_endpoint(listening)
     lines = banner(load(reflection), endpoint).splitlines()
     (command,) = [line for line in lines if line.startswith("    curl ")]
@@ -53,8 +53,8 @@ def test_volatile_directories_are_named_with_their_flags(
 ) -> None:
     settings = load(
         {
-            "raft.state-machine-dir": Given([data], "here"),
-            "raft.node-host-dir": Given([log], "here"),
+            "raft.state-machine-dir": FlagInput([data], "here"),
+            "raft.node-host-dir": FlagInput([log], "here"),
         }
     )
     assert re.findall(r"--raft[a-z.-]+", reboot_risk(settings)) == flags
@@ -63,7 +63,7 @@ def test_volatile_directories_are_named_with_their_flags(
 
 
 def test_banner_with_kafka_topics_shows_read_command() -> None:
-    shown = banner(load({"kafka.topics": Given(["a"], "")}), parse_endpoint("localhost:8443"))
+    shown = banner(load({"kafka.topics": FlagInput(["a"], "")}), parse_endpoint("localhost:8443"))
     assert "curl -k 'https://localhost:8443/v1/tables/a/keys?limit=10'\n" in shown
     assert "-X PUT" not in shown
 

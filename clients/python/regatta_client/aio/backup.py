@@ -38,7 +38,7 @@ from regatta_client.pb.regatta_pb2 import (
     StatusResponse,
 )
 from regatta_client.pb.replication_pb2 import SnapshotChunk
-from regatta_client.settings import endless_s
+from regatta_client.settings import no_timeout_s
 
 tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
@@ -124,7 +124,7 @@ class AsyncBackup:
 
     async def _probe(self, request: BackupRequest) -> None:
         """Send a request only to see whether it fails."""
-        async for _ in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
+        async for _ in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=no_timeout_s):
             pass
 
     async def _is_listed(self, name: str) -> bool:
@@ -248,7 +248,9 @@ class AsyncBackup:
         """Write a node's stream to a file, and return the last message."""
         size, last = 0, SnapshotChunk()
         request.cluster = self._cluster
-        async for last in self._nodes.stream(BACKUP, request, SnapshotChunk, timeout_s=endless_s):
+        async for last in self._nodes.stream(
+            BACKUP, request, SnapshotChunk, timeout_s=no_timeout_s
+        ):
             file.write(last.data)
             size += len(last.data)
             self._listener.progress(name, size, 0)

@@ -30,7 +30,7 @@ from regatta_client.errors import (
 )
 from regatta_client.failure_log import FailureLog, describe
 from regatta_client.operations import Condition, Delete, Get, Key, Operation, Put, Scan
-from regatta_client.settings import endless_s
+from regatta_client.settings import no_timeout_s
 from regatta_client.tries import PASSING
 from regatta_client.values import Pair, behind_prefix, key_bytes_max
 
@@ -167,7 +167,7 @@ class AsyncClaim:
             except PASSING as error:
                 timeouts += isinstance(error, DeadlineExceeded)
                 if timeouts == short_attempts:
-                    attempt_s, timeouts = min(2 * attempt_s, endless_s), 0
+                    attempt_s, timeouts = min(2 * attempt_s, no_timeout_s), 0
                 self._holders.check()
                 self._log.note_failure(error)
                 await asyncio.sleep(PAUSE_S)

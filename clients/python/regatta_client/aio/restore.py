@@ -26,7 +26,7 @@ from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, Resto
 from regatta_client.records import has_ttls
 from regatta_client.restore_points import RestorePoint
 from regatta_client.restore_stream import id_of, messages
-from regatta_client.settings import endless_s
+from regatta_client.settings import no_timeout_s
 
 METHOD = "/maintenance.v1.Maintenance/Restore"
 GIVEN_UP = "An earlier attempt may still replace the table. Run the restore again to resume it."
@@ -138,7 +138,9 @@ class AsyncRestore:
     async def _upload(
         self, point: RestorePoint, requests: Callable[[], Iterator[RestoreMessage]]
     ) -> RestoreResponse:
-        upload = partial(self._nodes.upload, METHOD, requests, RestoreResponse, timeout_s=endless_s)
+        upload = partial(
+            self._nodes.upload, METHOD, requests, RestoreResponse, timeout_s=no_timeout_s
+        )
         try:
             return await upload(feature=RESTORED_TTLS)
         except Unimplemented:
@@ -175,7 +177,7 @@ async def give_up(nodes: AsyncNodes, table: str) -> None:
 
 
 async def say(
-    nodes: AsyncNodes, info: RestoreInfo, timeout_s: float = endless_s
+    nodes: AsyncNodes, info: RestoreInfo, timeout_s: float = no_timeout_s
 ) -> RestoreResponse:
     """Send only *info*, without backup data, and return the response."""
     message = RestoreMessage(info=info)

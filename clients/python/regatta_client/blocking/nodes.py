@@ -20,7 +20,7 @@ from regatta_client.features import END_TO_END_READS, READS_AT, Feature, explain
 from regatta_client.interrupts import Mutex
 from regatta_client.messages import Response, decode
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata, Settings, endless_s
+from regatta_client.settings import Metadata, Settings, no_timeout_s
 from regatta_client.tries import Affinity, Node, Tries, avoid_s
 
 if TYPE_CHECKING:
@@ -185,7 +185,7 @@ class Nodes:
                 self.closes.check(close_count)
                 call_s = tries.left_s()
                 if is_endless:
-                    call_s, first_s = endless_s, min(first_s, call_s)
+                    call_s, first_s = no_timeout_s, min(first_s, call_s)
                 until_s = clock.monotonic() + first_s
                 call = self._begin_stream(node, path, encoded, call_s, needs, until_s)
                 found = take(call, response, until_s)
@@ -237,7 +237,7 @@ class Nodes:
 
     def listeners(self) -> list[Node]:
         """Return the nodes in the order in which a new watch should try them."""
-        return self._in_turn(self._listening)
+        return self._round_robin(self._listening)
 
     def add_watch(self, watch: Watching) -> None:
         """Register a watch for close() and forks, by a weak reference."""
@@ -300,12 +300,12 @@ class Nodes:
             timeout_s = self._settings.timeout_s
         else:
             check_seconds("timeout_s", timeout_s)
-        nodes = self._in_turn(self._nodes)
+        nodes = self._round_robin(self._nodes)
         if first is not None:  # it may be from before a fork
             nodes.sort(key=lambda node: node.address is not first.address)
         return Tries(nodes, timeout_s, is_read, is_renewal)
 
-    def _in_turn(self, nodes: list[Node]) -> list[Node]:
+    def _round_robin(self, nodes: list[Node]) -> list[Node]:
         """Return all nodes in round-robin order, with those that failed recently at the end."""
         first, now_s = next(self._turns) % len(nodes), clock.monotonic()
         return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)

@@ -17,7 +17,7 @@ from regatta.base.http1._session cimport Http1Call, Http1Session
 from regatta.base.http2._budget cimport Budget, budget_is_spent, process_budget
 from regatta.base.http2._handler cimport NativeHandler
 from regatta.base.http2._session cimport Session
-from regatta.server.net._sweep cimport Sweeper, Swept
+from regatta.server.net._sweep cimport Sweeper, SweptConnection
 from regatta.server.net.events import CONNECTION_ENDS
 from regatta.server.net.identify import parse_identity, peer_of
 from regatta.server.net.origin import refuse_all
@@ -53,7 +53,7 @@ cdef object INPUT_VIEW = PyMemoryView_FromMemory(<char *>INPUT, INPUT_BYTES, PyB
 
 
 @cython.final
-cdef class Connection(Swept):
+cdef class Connection(SweptConnection):
     """An accepted connection, as an asyncio.BufferedProtocol. The stub describes its members."""
 
     cdef object loop, listener, transport, write
@@ -408,7 +408,7 @@ cdef class Connection(Swept):
         connection = self.connect(self.peer)
         self.on_disconnect = getattr(connection, "on_disconnect", None)
         self.on_half_close = getattr(connection, "on_half_close", None)
-        on_call = connection if guard is None else guard.checked_calls(connection)
+        on_call = connection if guard is None else guard.guard_calls(connection)
         return self.handler, on_call, connection
 
     def read_on(self):

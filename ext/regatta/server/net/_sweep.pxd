@@ -5,7 +5,7 @@ connections cost nothing.
 """
 from regatta.base.http2._linked_list cimport Link
 
-cdef class Swept:
+cdef class SweptConnection:
     """Base class of connections that a Sweeper checks."""
 
     cdef Link link                      # in the sweeper's list
@@ -32,7 +32,7 @@ cdef class Sweeper:
 
     cdef int trim_memory(self) except -1
     # Check the connection from now on, until all its calls are finished.
-    cdef int watch(self, Swept connection) except -1
-    cdef void unwatch(self, Swept connection) noexcept
+    cdef int watch(self, SweptConnection connection) except -1
+    cdef void unwatch(self, SweptConnection connection) noexcept
     # Call evict() in the next iteration of the event loop.
     cdef int evict_soon(self) except -1

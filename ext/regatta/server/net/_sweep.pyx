@@ -31,7 +31,7 @@ def return_memory():
         malloc_trim(0)
 
 
-cdef class Swept:
+cdef class SweptConnection:
     def __cinit__(self, *_arguments):
         link_init(&self.link, <void *>self)
 
@@ -57,7 +57,7 @@ cdef class Sweeper:
         self.loop = loop
         link_init(&self.members, NULL)
 
-    cdef int watch(self, Swept connection) except -1:
+    cdef int watch(self, SweptConnection connection) except -1:
         if not link_alone(&connection.link):
             return 0
         link_append(&self.members, &connection.link)
@@ -68,7 +68,7 @@ cdef class Sweeper:
             self.loop.call_later(interval_s, self.sweep)
         return 0
 
-    cdef void unwatch(self, Swept connection) noexcept:
+    cdef void unwatch(self, SweptConnection connection) noexcept:
         if not link_alone(&connection.link):
             link_remove(&connection.link)
             self.member_count -= 1
@@ -76,12 +76,12 @@ cdef class Sweeper:
     def sweep(self):
         cdef double now = self.loop.time()
         cdef Py_ssize_t checked = 0, count
-        cdef Swept connection
+        cdef SweptConnection connection
         self.peak_bytes = max(self.peak_bytes, budget_used(budget))
         if self.left_count == 0:
             self.left_count = self.member_count
         while self.left_count > 0 and checked < streams_max and not link_alone(&self.members):
-            connection = <Swept>self.members.after.owner
+            connection = <SweptConnection>self.members.after.owner
             self.left_count -= 1
             link_remove(&connection.link)
             link_append(&self.members, &connection.link)
@@ -118,7 +118,7 @@ cdef class Sweeper:
         cdef size_t goal = budget.bytes_max - budget.bytes_max // 8
         cdef size_t used = budget_used(budget)
         cdef Link *link = &self.members
-        cdef Swept connection
+        cdef SweptConnection connection
         cdef double idle_s
         cdef list found = []
         self.evicting = False
@@ -127,7 +127,7 @@ cdef class Sweeper:
         self.peak_bytes = max(self.peak_bytes, used)
         while link.after != &self.members:
             link = link.after
-            connection = <Swept>link.owner
+            connection = <SweptConnection>link.owner
             if connection.held() >= evicted_bytes_min:
                 idle_s = now - (connection.progress_s() or now)
                 # Stuck connections come first.

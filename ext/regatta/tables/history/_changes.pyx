@@ -353,7 +353,7 @@ cdef int _begin(Encoding *encoding, ReadSnapshot snapshot, table, uint64_t first
     snapshot.check_open()
     encoding.index, encoding.is_followed = first - 1, leader_revision > 0
     encoding.revision_offset = table.meta.revision_offset
-    encoding.sink = [_take_put, _take_delete, NULL, False,
+    encoding.sink = [_encode_put, _encode_delete, NULL, False,
                      leader_revision or encoding.index + encoding.revision_offset, 0, 0]
     encoding.responses = <void *>responses
     return (outcomes_begin(&encoding.outcomes, snapshot.txn, snapshot.environment.meta, table.group, first)
@@ -429,7 +429,7 @@ cdef int _take_entry(Encoding *encoding, uint64_t index, int kind, Slice command
     return code
 
 
-cdef int _take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
+cdef int _encode_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
     cdef Encoding *encoding = <Encoding *>sink
     cdef const Selection *selection = encoding.selection
     cdef bint is_selected = selects(selection, pair.key)
@@ -446,7 +446,7 @@ cdef int _take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nog
     return ENOMEM if put_append(&encoding.changes, selection, pair, &note, &previous) < 0 else 0
 
 
-cdef int _take_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
+cdef int _encode_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil:
     cdef Encoding *encoding = <Encoding *>sink
     cdef bint is_range = range_end.size > 0
     if not select_range(encoding.selection, &key, &range_end):

@@ -78,10 +78,10 @@ export function search({ table, prefix, text, all, onlook, onopen }) {
 
   function change({ isPut, key, end }) {
     const at = placeOf(key);
-    const isThere = at < found.length && same(found[at].key, key);
+    const exists = at < found.length && same(found[at].key, key);
     const isSearched = isComplete || compare(key, after) < 0;
-    if (!isPut) found.splice(at, end ? (isLast(end) ? Infinity : placeOf(end) - at) : Number(isThere));
-    else if (isThere) found[at].changed = new Date();
+    if (!isPut) found.splice(at, end ? (isLast(end) ? Infinity : placeOf(end) - at) : Number(exists));
+    else if (exists) found[at].changed = new Date();
     else if (isSearched && folded(nameText(key)).includes(folded(text)))
       found.splice(at, 0, { key, changed: new Date() });
   }

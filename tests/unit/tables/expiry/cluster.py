@@ -355,12 +355,12 @@ class Group:
         requests, self._requests = self._requests, []
         for request in requests:
             node = request.node
-            is_there = node.life == request.life and node.is_running
-            if is_there and (node not in followers or self.known[node.id] != self.leader):
+            is_reachable = node.life == request.life and node.is_running
+            if is_reachable and (node not in followers or self.known[node.id] != self.leader):
                 self._requests.append(request)
-            elif request.command is not None and (is_there or self._random.random() < 0.5):
+            elif request.command is not None and (is_reachable or self._random.random() < 0.5):
                 self._respond(request, self._commit(request.command, followers))
-            elif is_there:
+            elif is_reachable:
                 self.stored[node.id] = len(self.log)
                 self._respond(request, 0)
 

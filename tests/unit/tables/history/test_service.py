@@ -24,7 +24,7 @@ from tests.unit.cluster.replica.nodes import TABLE, engine_in, write
 from tests.unit.tables.history.scenes import caller, fill, marks, read
 
 
-def is_staging(engine: Engine) -> bool:
+def has_live_copy(engine: Engine) -> bool:
     with engine.snapshot() as snapshot:
         return bool(restoring_groups(snapshot))
 
@@ -97,11 +97,11 @@ def test_abandoned_rollback_is_cancelled(tmp_path: Path) -> None:
             begin = Command(type=Command.STAGE_KEYS, kv=KeyValue(key=b"000"), pairs_max=1000)
             begin.restore.id, begin.restore.next = bytes(range(16)), 1
             await write(engine, begin)
-            assert is_staging(engine)
+            assert has_live_copy(engine)
             begun_s = clock.monotonic()
             cancelling = asyncio.create_task(cancel_abandoned(engine))
             await asyncio.sleep(1.5 * limits.rollback_idle_s_max)
-            assert is_staging(engine)
+            assert has_live_copy(engine)
             await wait_until_async(lambda: engine.data.entry_count == 10)
             assert clock.monotonic() - begun_s <= 2 * limits.rollback_idle_s_max + 1
             assert marks(await read(engine)) == b"a" * 10

@@ -51,7 +51,7 @@ def test_every_kind_of_table_state_has_a_fate():
         "is_size_estimated",
         "last_write",
         "inherited_write",
-        "is_staging",
+        "has_live_copy",
     }
     listed_otherwise = {"meta", "era", "hold"}
     stored = {*TableState._fields, *TableMeta._fields} - of_the_log - derived - listed_otherwise

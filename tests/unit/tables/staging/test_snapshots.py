@@ -80,7 +80,7 @@ async def interrupt(engine, name, entry):
             with engine.snapshot() as snapshot:
                 installed = snapshot.find(TABLE, hidden=True)
             assert installed.table_id != table.table_id
-            assert installed.is_staging == table.is_staging
+            assert installed.has_live_copy == table.has_live_copy
     if error := await paused.finish():  # a rollback reads the history, which a snapshot lacks
         assert (name, error.reason) == ("large Rollback", Reason.REVISION_COMPACTED)
         assert observe(engine).records == before.records
