@@ -13,7 +13,7 @@ from regatta_client.reasons import Outcome as Outcome, Reason as Reason
 
 # Error texts used by more than one module. Released clients compare some of them.
 TABLE_NOT_FOUND = "table not found"
-NO_DEADLINES = (
+NO_TTLS = (
     "some members run an older version without TTLs, increments and revision conditions, or have "
     "never run: start or upgrade them first"
 )

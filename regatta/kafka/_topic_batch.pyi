@@ -52,7 +52,7 @@ class TopicBatch:
     def superseded_count(self) -> int:
         """The number of records that are omitted because their keys have newer records."""
     @property
-    def has_deadlines(self) -> bool:
+    def has_expiries(self) -> bool:
         """Whether any key has an expiry time."""
     @property
     def partitions(self) -> tuple[tuple[int, int], ...]:
@@ -85,7 +85,7 @@ class Polled:
     def events(self) -> list[Message]:
         """Messages that report errors or the ends of partitions."""
 
-def deadline_of(message: Message, ttl_ms: int, now_ms: int) -> int:
+def expiry_of(message: Message, ttl_ms: int, now_ms: int) -> int:
     """Return when a record expires, which may be in the past; 0 for never.
 
     A record never expires if *ttl_ms* is 0 or it has no timestamp. Unless *now_ms* is 0, the TTL

@@ -6,7 +6,7 @@ from confluent_kafka import KafkaError, KafkaException, Message
 
 from regatta.base import limits
 from regatta.kafka._order import RecentKeys
-from regatta.kafka._topic_batch import deadline_of
+from regatta.kafka._topic_batch import expiry_of
 from regatta.kafka.old_table import OldTable
 from regatta.kafka.ordering import keys_bytes_max
 from regatta.pb.mvcc_pb2 import Command, KeyValue
@@ -108,7 +108,7 @@ class TopicContents:
     def _pair_of(self, record: Message, now_ms: int) -> KeyValue | None:
         if record.value() is None:
             return None
-        deadline_ms = deadline_of(record, self._ttl_ms, now_ms)
+        deadline_ms = expiry_of(record, self._ttl_ms, now_ms)
         return KeyValue(key=record.key(), value=record.value(), deadline_ms=deadline_ms)
 
     def _take(self, message: Message) -> bool:

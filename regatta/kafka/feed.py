@@ -102,7 +102,7 @@ class Feed:
                 continue
             try:
                 applied = await self._engine.propose_batch(
-                    self._tables[batch.topic], batch.command, has_deadlines=batch.has_deadlines
+                    self._tables[batch.topic], batch.command, has_expiries=batch.has_expiries
                 )
             except RegattaError as error:
                 self._refused[batch.topic] = error

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from confluent_kafka import Message
 
-from regatta.kafka._topic_batch import deadline_of
+from regatta.kafka._topic_batch import expiry_of
 from regatta.kafka.decoder import place_of, request_bytes
 from regatta.kafka.decoding.protocol import Rows
 from regatta.kafka.old_table import record_in
@@ -64,4 +64,4 @@ def stored_rows(engine: Engine, topic: Topic, wanted: Mapping[bytes, Message]) -
 def has_expired(engine: Engine, record: Message, ttl_ms: int) -> bool:
     """Return whether a record would only delete its key. Raises the errors of Engine.time_ms."""
     now_ms = expiry_time_ms(engine) if ttl_ms else 0
-    return 0 < deadline_of(record, ttl_ms, now_ms) <= now_ms
+    return 0 < expiry_of(record, ttl_ms, now_ms) <= now_ms

@@ -19,15 +19,15 @@ class StoredTtls:
     """The TTLs that a topic's table was filled with, and the configured one."""
 
     def __init__(
-        self, positions: Sequence[Position], ttl_ms: int, *, has_deadlines: bool | None
+        self, positions: Sequence[Position], ttl_ms: int, *, has_expiries: bool | None
     ) -> None:
-        """*ttl_ms* is 0 for none. *has_deadlines* is None if the table is empty."""
+        """*ttl_ms* is 0 for none. *has_expiries* is None if the table is empty."""
         self.configured = ttl_ms or NO_TTL
         # For positions stored by an older version, only the keys show whether a TTL was set.
-        if has_deadlines is None:
+        if has_expiries is None:
             assumed = self.configured
         else:
-            assumed = (ttl_ms or SEVERAL) if has_deadlines else NO_TTL
+            assumed = (ttl_ms or SEVERAL) if has_expiries else NO_TTL
         filled = [one for one in positions if one.applied]
         self._stored = {one.partition: one.ttl_ms or assumed for one in filled}
         self._mixed = {one.partition for one in filled if one.ttl_ms == SEVERAL}
@@ -52,10 +52,10 @@ def stored_ttls(engine: Engine, settings: TopicSettings, ttl_ms: int) -> StoredT
     with engine.snapshot() as snapshot:
         table = snapshot.find(settings.table.encode())
         if table is None:
-            return StoredTtls([], ttl_ms, has_deadlines=None)
+            return StoredTtls([], ttl_ms, has_expiries=None)
         positions = [one for one in snapshot.positions(table.group) if one.topic == settings.topic]
-        has_deadlines = bool(due_keys(snapshot, table.table_id, latest_ms, 1, 1))
-    return StoredTtls(positions, ttl_ms, has_deadlines=has_deadlines if table.key_count else None)
+        has_expiries = bool(due_keys(snapshot, table.table_id, latest_ms, 1, 1))
+    return StoredTtls(positions, ttl_ms, has_expiries=has_expiries if table.key_count else None)
 
 
 def mismatch_warning(settings: TopicSettings, ttl_ms: int) -> str:

@@ -19,7 +19,7 @@ from regatta.pb.members_pb2 import SWITCHOVERS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replication.follower_node import Follower
 from regatta.replication.rewinding import require_copy
-from regatta.storage._expiry_reader import first_deadlines
+from regatta.storage._expiry_reader import first_expiries
 from regatta.storage.table_meta import Upstream
 from regatta.tables.engine import Engine, Replica
 from regatta.tables.history.revisions import copied_revision
@@ -140,6 +140,6 @@ def has_copy(engine: Engine, name: bytes) -> bool:
 def with_ttls(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
     """Return some of the tables that have keys with a TTL, or may have leases."""
     with engine.snapshot() as snapshot:
-        groups, tables = first_deadlines(snapshot), filter(None, map(snapshot.find, names))
+        groups, tables = first_expiries(snapshot), filter(None, map(snapshot.find, names))
         found = [one.name for one in tables if one.group in groups or one.meta.key_space.changed]
     return found[:ttl_tables_max]

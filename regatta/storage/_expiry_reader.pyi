@@ -1,6 +1,6 @@
 from regatta.storage._read_snapshot import ReadSnapshot
 
-def first_deadlines(snapshot: ReadSnapshot) -> dict[int, tuple[int, int]]:
+def first_expiries(snapshot: ReadSnapshot) -> dict[int, tuple[int, int]]:
     """Return the table id and earliest expiry time of each group that has keys with a TTL."""
 
 def has_expiry_times(snapshot: ReadSnapshot) -> bool:

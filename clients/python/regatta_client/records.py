@@ -12,7 +12,7 @@ from regatta_client.frames import COMPRESSED, UNCOMPRESSED
 from regatta_client.pb.mvcc_pb2 import Command
 
 size_bytes = 8  # before each record
-DEADLINE_TAG = b"\xa0\x06"  # of KeyValue.deadline_ms
+EXPIRY_TAG = b"\xa0\x06"  # of KeyValue.deadline_ms
 DUMMY_START = b"\x10\x02"  # of a command without a table, and with the type DUMMY
 
 
@@ -28,7 +28,7 @@ def has_ttls(files: Sequence[ReadableFile]) -> bool:
     """Return whether the files of a table have a key with a TTL. Raises ValueError or OSError."""
     with damage_explained(files[0]):
         return any(
-            DEADLINE_TAG in record and Command.FromString(record).kv.deadline_ms
+            EXPIRY_TAG in record and Command.FromString(record).kv.deadline_ms
             for record in records_in(files)
         )
 

@@ -14,7 +14,7 @@ from libc.string cimport memset
 
 from regatta.base.wire._command cimport (
     COMMAND_BATCH_FIELD, COMMAND_DELETE_BATCH, COMMAND_PUT_BATCH, COMMAND_SEQUENCE,
-    COMMAND_SEQUENCE_FIELD, DEADLINE_FIELD,
+    COMMAND_SEQUENCE_FIELD, EXPIRY_FIELD,
 )
 from regatta.base.wire._reader cimport KIND_BYTES, Slice
 from regatta.base.wire._sized cimport (
@@ -131,7 +131,7 @@ cdef class TopicBatch:
     cdef readonly Py_ssize_t skipped_count
     cdef readonly Py_ssize_t superseded_count
     cdef readonly tuple partitions
-    cdef readonly bint has_deadlines
+    cdef readonly bint has_expiries
 
     def __init__(self, str topic=None, bytes command=None, tuple partitions=()):
         self.topic, self.command, self.partitions = topic, command, partitions
@@ -269,7 +269,7 @@ cdef class PolledRecords:
         else:
             record.type = COMMAND_DELETE_BATCH if value is None else COMMAND_PUT_BATCH
             if value is not None:
-                record.deadline_ms = deadline_of(
+                record.deadline_ms = expiry_of(
                     message, partition_records.cursor.ttl_ms, self.now_ms)
             if 0 < <int64_t>record.deadline_ms <= self.now_ms:
                 # An expired record still replaces the key's older value.
@@ -285,7 +285,7 @@ cdef class PolledRecords:
         return 0
 
 
-cpdef uint64_t deadline_of(message, int64_t ttl_ms, int64_t now_ms) except? 0:
+cpdef uint64_t expiry_of(message, int64_t ttl_ms, int64_t now_ms) except? 0:
     cdef int64_t time_ms
     if ttl_ms == 0:
         return 0
@@ -370,7 +370,7 @@ cdef class BatchBuilder:
     cdef Py_ssize_t record_count
     cdef Py_ssize_t skipped_count
     cdef Py_ssize_t superseded_count
-    cdef bint has_deadlines
+    cdef bint has_expiries
 
     def __cinit__(self, str topic, bytes table, Py_ssize_t part_count_max, bint with_epochs):
         self.topic, self.names, self.with_epochs = topic, (topic.encode(), table), with_epochs
@@ -385,7 +385,7 @@ cdef class BatchBuilder:
 
     cdef void clear(self) noexcept:
         self.part_count = self.record_count = self.skipped_count = self.superseded_count = 0
-        self.partition_records, self.has_deadlines = None, False
+        self.partition_records, self.has_expiries = None, False
         self.size_max = bytes_size(self.table.size) + TYPE_BYTES
 
     cdef bint take(self, PartitionRecords partition_records, int64_t previous, Record *record,
@@ -445,7 +445,7 @@ cdef class BatchBuilder:
             run_close(part)
             part.run = record
         part.run.run_bytes += message_field_size(record.pair_bytes)
-        self.has_deadlines = self.has_deadlines or record.deadline_ms > 0
+        self.has_expiries = self.has_expiries or record.deadline_ms > 0
         self.record_count += 1
 
     cdef TopicBatch finish(self):
@@ -458,7 +458,7 @@ cdef class BatchBuilder:
             self.parts[i].leader_epoch = epoch_of(self.parts[i].last) if self.with_epochs else -1
             part_close(&self.parts[i], self.name.size)
             size += message_field_size(self.parts[i].bytes)
-        batch.topic, batch.has_deadlines = self.topic, self.has_deadlines
+        batch.topic, batch.has_expiries = self.topic, self.has_expiries
         batch.record_count, batch.skipped_count = self.record_count, self.skipped_count
         batch.superseded_count = self.superseded_count
         batch.partitions = tuple(
@@ -516,7 +516,7 @@ cdef uint8_t *part_write(uint8_t *at, const Part *part, Slice topic) noexcept no
             at = head_write(at, COMMAND_BATCH_FIELD, record.pair_bytes)
             at = bytes_write(at, 1, record.key.data, record.key.size)
             at = bytes_write(at, 4, record.value.data, record.value.size)
-            at = far_number_write(at, DEADLINE_FIELD, record.deadline_ms)
+            at = far_number_write(at, EXPIRY_FIELD, record.deadline_ms)
         if record == part.last:
             return source_write(at, part, topic)
         record = record.following

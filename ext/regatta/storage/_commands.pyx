@@ -60,10 +60,10 @@ from regatta.storage._deletions cimport (
 from regatta.storage._env cimport cursor_close, cursor_open
 from regatta.storage._era_commands cimport era_begin, era_end, history_compact, jump_end
 from regatta.storage._eras cimport END_COPIED, END_REPLACED, END_RESTORED, END_ROLLED_BACK, END_UNRECORDED
-from regatta.storage._expiry_index cimport deadline_first
+from regatta.storage._expiry_index cimport expiry_first
 from regatta.storage._hidden cimport reveal_for_write, table_close, table_reveal
 from regatta.storage._increments cimport (
-    DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
+    EXPIRY_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
 )
 from regatta.storage._key_space_commands cimport key_space_run
 from regatta.storage._last_write cimport entry_last_write, last_write_inherit, last_write_restart
@@ -457,7 +457,7 @@ cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *comma
 cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *command,
                    uint64_t revision, CommandStatus *status) noexcept nogil:
     """Add to the integer stored at a key. A missing key counts as 0."""
-    cdef uint8_t[DEADLINE_SIZE + NUMBER_SIZE_MAX] scratch
+    cdef uint8_t[EXPIRY_SIZE + NUMBER_SIZE_MAX] scratch
     cdef bint has_ttl = command.type == COMMAND_INCREMENT_WITH_TTL
     cdef int64_t number = 0
     cdef uint64_t deadline_ms = 0
@@ -477,11 +477,11 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
     if code != 0:
         return status_from_code(code, NULL, status)
     number += command.by
-    outcome = pair.value = number_format(number, scratch + DEADLINE_SIZE)
-    pair.keeps_deadline = not has_ttl
+    outcome = pair.value = number_format(number, scratch + EXPIRY_SIZE)
+    pair.keeps_expiry = not has_ttl
     if has_ttl:
         pair.deadline_ms = deadline_ms or command.kv.deadline_ms
-        outcome = Slice(pair.value.data - DEADLINE_SIZE, DEADLINE_SIZE + pair.value.size)
+        outcome = Slice(pair.value.data - EXPIRY_SIZE, EXPIRY_SIZE + pair.value.size)
         number_write(<uint8_t *>outcome.data, pair.deadline_ms)
     run.record_count += 1
     code = pair_put(txn, run.data, &group.table, &run.tables.recorder, &pair, revision, NULL, 0, NULL)
@@ -550,7 +550,7 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
         return code
     deletions_begin(&run.deletions)
     run.tables.recorder.expires = True
-    code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
+    code = expiry_first(cursor, group.table.id, &deadline_ms, &key)
     while code == 0 and (deadline_ms < command.time_ms or deadline_ms == command.time_ms and (
             compare_bytes(key.data, key.size, command.kv.key.data, command.kv.key.size) <= 0)):
         memcpy(scratch, key.data, key.size)
@@ -562,7 +562,7 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
             count += 1
             code = ENOMEM if deletions_take(&run.deletions, key) < 0 else 0
         if code == 0:
-            code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
+            code = expiry_first(cursor, group.table.id, &deadline_ms, &key)
     cursor_close(cursor)
     run.tables.recorder.expires = False
     if code != 0 and code != MDB_NOTFOUND:

@@ -8,7 +8,7 @@ from libc.string cimport memset
 from regatta.base.measure._histogram cimport now_ns
 from regatta.base.wire._buffer cimport Buffer, buffer_free
 from regatta.base.wire._bytes cimport bytes_of
-from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD, LEASE_FIELD
+from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, EXPIRY_FIELD, LEASE_FIELD
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._writer cimport message_begin, message_end, write_bytes, write_varint
 from regatta.storage._dictionaries cimport DICTIONARY_DAMAGED
@@ -330,7 +330,7 @@ cdef int write_change(Buffer *out, Slice key, uint64_t mod_revision, const Recor
             or write_varint(out, 3, mod_revision) < 0):
         return -1
     if record != NULL and (write_bytes(out, 4, record.value) < 0
-                           or write_varint(out, DEADLINE_FIELD, record.deadline_ms) < 0
+                           or write_varint(out, EXPIRY_FIELD, record.deadline_ms) < 0
                            or write_varint(out, LEASE_FIELD, record.lease) < 0):
         return -1
     return message_end(out, field)

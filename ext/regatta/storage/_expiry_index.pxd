@@ -10,14 +10,19 @@ from libc.stdint cimport uint64_t
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor
 
-cdef uint64_t DEADLINES_OF      # OR with a table id: the prefix of its index records
+cdef uint64_t EXPIRIES_OF       # OR with a table id: the prefix of its index records
 
 # Add or remove a key's index record. This moves the cursor to that record.
-cdef int deadline_add(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, Slice key) noexcept nogil
-cdef int deadline_remove(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, Slice key) noexcept nogil
+cdef int expiry_add(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms,
+                    Slice key) noexcept nogil
+cdef int expiry_remove(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms,
+                       Slice key) noexcept nogil
 # Move the cursor to a table's first index record; *key* is borrowed from its page. Returns
 # MDB_NOTFOUND if no key has a TTL.
-cdef int deadline_first(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil
-# Like deadline_first: move to the first record at or after (deadline_ms, key), or to the next one.
-cdef int deadline_seek(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil
-cdef int deadline_next(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil
+cdef int expiry_first(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms,
+                      Slice *key) noexcept nogil
+# Like expiry_first: move to the first record at or after (deadline_ms, key), or to the next one.
+cdef int expiry_seek(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms,
+                     Slice *key) noexcept nogil
+cdef int expiry_next(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms,
+                     Slice *key) noexcept nogil

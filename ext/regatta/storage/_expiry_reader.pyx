@@ -7,14 +7,14 @@ from libc.string cimport memcpy
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport Buffer, buffer_free, buffer_reserve
-from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, DEADLINE_FIELD
+from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, EXPIRY_FIELD
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
 )
 from regatta.storage._catalogue cimport table_seek
 from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, get
-from regatta.storage._expiry_index cimport DEADLINES_OF, deadline_next, deadline_seek
+from regatta.storage._expiry_index cimport EXPIRIES_OF, expiry_next, expiry_seek
 from regatta.storage._lease_index cimport LEASES_OF, attached_size
 from regatta.storage._leases cimport lease_of
 from regatta.storage._lmdb_h cimport (
@@ -22,7 +22,8 @@ from regatta.storage._lmdb_h cimport (
 )
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.storage._record cimport (
-    DEADLINE_KEY_MAX, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, number_read, number_write, plain_size, stored_key,
+    EXPIRY_KEY_MAX, STORED_KEY_MAX, TABLE_ID_SIZE, USER_KEY_MAX, number_read, number_write,
+    plain_size, stored_key,
 )
 from regatta.storage._restoring cimport Restoring, restoring_load
 
@@ -31,7 +32,7 @@ cdef enum:
     KEY_FIELD = 1               # field number in a KeyValue
 
 
-def first_deadlines(ReadSnapshot snapshot not None):
+def first_expiries(ReadSnapshot snapshot not None):
     cdef MDB_cursor *pairs = NULL
     cdef MDB_cursor *tables = NULL
     cdef uint8_t[TABLE_ID_SIZE] scratch
@@ -43,13 +44,13 @@ def first_deadlines(ReadSnapshot snapshot not None):
     check(cursor_open(snapshot.txn, snapshot.environment.data, &pairs))
     code = cursor_open(snapshot.txn, snapshot.environment.meta, &tables)
     while code == 0:
-        number_write(scratch, DEADLINES_OF | id)
+        number_write(scratch, EXPIRIES_OF | id)
         key.mv_data, key.mv_size = scratch, TABLE_ID_SIZE
         code = cursor_get(pairs, &key, &value, MDB_SET_RANGE)
         if code == 0 and not _is_in_index(&key):
             code = MDB_NOTFOUND
         elif code == 0 and key.mv_size > 2 * TABLE_ID_SIZE:
-            id = number_read(<const uint8_t *>key.mv_data) & ~DEADLINES_OF
+            id = number_read(<const uint8_t *>key.mv_data) & ~EXPIRIES_OF
             # A table that was emptied or replaced is no longer in the catalogue.
             if table_seek(tables, id, &table, &group) == 0 and table == id:
                 found[group] = id, number_read(<const uint8_t *>key.mv_data + TABLE_ID_SIZE)
@@ -67,7 +68,7 @@ def has_expiry_times(ReadSnapshot snapshot not None):
     cdef MDB_val key, value
     cdef int code
     snapshot.check_open()
-    number_write(scratch, DEADLINES_OF)
+    number_write(scratch, EXPIRIES_OF)
     key.mv_data, key.mv_size = scratch, TABLE_ID_SIZE
     check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
@@ -92,15 +93,15 @@ def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, 
     cdef int code
     snapshot.check_open()
     check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
-    code = deadline_seek(cursor, table, &deadline_ms, &key)
+    code = expiry_seek(cursor, table, &deadline_ms, &key)
     while code == 0 and deadline_ms <= until_ms and len(found) < count_max and size < bytes_max:
         found.append((deadline_ms, PyBytes_FromStringAndSize(<char *>key.data, <Py_ssize_t>key.size)))
         size += key.size
         if lease_of(key):       # its keys are deleted by the same entry
             code = (attached_size(cursor, table, lease_of(key), &attached)
-                    or deadline_seek(cursor, table, &deadline_ms, &key))
+                    or expiry_seek(cursor, table, &deadline_ms, &key))
             size += attached
-        code = code or deadline_next(cursor, table, &deadline_ms, &key)
+        code = code or expiry_next(cursor, table, &deadline_ms, &key)
     cursor_close(cursor)
     check(0 if code == MDB_NOTFOUND else code)
     return found
@@ -108,7 +109,7 @@ def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, 
 
 def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift_ms,
                   size_t count_max, size_t bytes_max, before=None):
-    cdef uint8_t[DEADLINE_KEY_MAX] scratch
+    cdef uint8_t[EXPIRY_KEY_MAX] scratch
     cdef uint8_t[STORED_KEY_MAX] pair_scratch
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val entry, pair, value
@@ -128,7 +129,7 @@ def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift
     if code == MDB_NOTFOUND:
         return None
     check(code)
-    number_write(scratch, DEADLINES_OF | staged.table.id)
+    number_write(scratch, EXPIRIES_OF | staged.table.id)
     number_write(scratch + TABLE_ID_SIZE, expiry_ms)
     memcpy(scratch + INDEX_HEAD_SIZE, <char *>start, len(start))
     entry.mv_data, entry.mv_size = scratch, INDEX_HEAD_SIZE + len(start)
@@ -167,7 +168,7 @@ cdef int _parse_entry(const MDB_val *entry, uint64_t table, uint64_t *expiry_ms,
                       Slice *key) noexcept nogil:
     """Split a key of the expiry index. Returns MDB_NOTFOUND if it does not belong to *table*."""
     cdef const uint8_t *data = <const uint8_t *>entry.mv_data
-    if entry.mv_size <= INDEX_HEAD_SIZE or number_read(data) != (DEADLINES_OF | table):
+    if entry.mv_size <= INDEX_HEAD_SIZE or number_read(data) != (EXPIRIES_OF | table):
         return MDB_NOTFOUND
     if entry.mv_size > INDEX_HEAD_SIZE + USER_KEY_MAX:
         return MDB_CORRUPTED
@@ -189,5 +190,5 @@ cdef int _append_touch(Buffer *batch, Slice key, uint64_t expiry_ms) noexcept no
         return ENOMEM
     at = head_write(batch.data + batch.size, COMMAND_BATCH_FIELD, size)
     at = bytes_write(at, KEY_FIELD, key.data, key.size)
-    batch.size = far_number_write(at, DEADLINE_FIELD, expiry_ms) - batch.data
+    batch.size = far_number_write(at, EXPIRY_FIELD, expiry_ms) - batch.data
     return 0

@@ -6,7 +6,7 @@ from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 
 cdef enum:
     NUMBER_SIZE_MAX = 20        # digits and sign of any 64-bit integer
-    DEADLINE_SIZE = 8           # precedes the number in the outcome of an increment with a TTL
+    EXPIRY_SIZE = 8             # precedes the number in the outcome of an increment with a TTL
     NOT_A_NUMBER = -16          # distinct from LMDB's codes
 
 # Read a key's number and expiry time. Both are 0 if the key is missing or expired at *now_ms*.

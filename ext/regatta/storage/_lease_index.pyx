@@ -6,7 +6,7 @@ from regatta.storage._lmdb_h cimport (
     MDB_CORRUPTED, MDB_NEXT, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY, MDB_SET_RANGE, MDB_val,
 )
 from regatta.storage._record cimport (
-    DEADLINE_KEY_MAX, TABLE_ID_SIZE, Record, new_record, number_read, number_write, record_parse,
+    EXPIRY_KEY_MAX, TABLE_ID_SIZE, Record, new_record, number_read, number_write, record_parse,
     record_size, record_write,
 )
 
@@ -26,7 +26,7 @@ cdef inline void _key(uint8_t *scratch, uint64_t table, uint64_t lease, Slice ke
 
 
 cdef int _store(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice key, uint64_t size) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] scratch
+    cdef uint8_t[EXPIRY_KEY_MAX] scratch
     cdef Record record = new_record(size, 0, Slice(NULL, 0))
     cdef MDB_val stored, value = MDB_val(record_size(&record), NULL)
     _key(scratch, table, lease, key, &stored)
@@ -37,7 +37,7 @@ cdef int _store(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice key, u
 
 
 cdef int _find(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice key, MDB_val *value) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] scratch
+    cdef uint8_t[EXPIRY_KEY_MAX] scratch
     cdef MDB_val stored
     _key(scratch, table, lease, key, &stored)
     return cursor_get(cursor, &stored, value, MDB_SET_KEY)
@@ -72,7 +72,7 @@ cdef int attached_size(MDB_cursor *cursor, uint64_t table, uint64_t lease, uint6
 
 
 cdef int attached_first(MDB_cursor *cursor, uint64_t table, uint64_t lease, Slice *key) noexcept nogil:
-    cdef uint8_t[DEADLINE_KEY_MAX] scratch
+    cdef uint8_t[EXPIRY_KEY_MAX] scratch
     cdef MDB_val stored, value
     _key(scratch, table, lease, Slice(<const uint8_t *>b"\0", 1), &stored)
     return cursor_get(cursor, &stored, &value, MDB_SET_RANGE) or _parse(&stored, table, lease, key)
@@ -108,7 +108,7 @@ cdef int _parse(const MDB_val *stored, uint64_t table, uint64_t lease, Slice *ke
     if (stored.mv_size <= HEAD_SIZE or number_read(found) != (LEASES_OF | table)
             or number_read(found + TABLE_ID_SIZE) != lease):
         return MDB_NOTFOUND
-    if stored.mv_size > DEADLINE_KEY_MAX:
+    if stored.mv_size > EXPIRY_KEY_MAX:
         return MDB_CORRUPTED
     key.data, key.size = found + HEAD_SIZE, stored.mv_size - HEAD_SIZE
     return 0

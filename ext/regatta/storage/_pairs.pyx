@@ -9,7 +9,7 @@ from regatta.storage._dictionaries cimport DICTIONARY_DAMAGED
 from regatta.storage._env cimport (
     cursor_close, cursor_delete, cursor_get, cursor_open, cursor_put, cursor_txn, leaves_drop,
 )
-from regatta.storage._expiry_index cimport deadline_add, deadline_first, deadline_remove
+from regatta.storage._expiry_index cimport expiry_add, expiry_first, expiry_remove
 from regatta.storage._lease_index cimport attached_add, attached_any, attached_remove
 from regatta.storage._lmdb_h cimport (
     MDB_CURRENT, MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY,
@@ -85,7 +85,7 @@ cdef inline Record _record_of(const Pair *pair, uint64_t revision, const Record 
     """Return the record that a put stores. *old* is the one that it replaces, or NULL."""
     cdef Record record = new_record(revision if old == NULL else old.create_revision, revision, pair.value)
     record.deadline_ms, record.lease = pair.deadline_ms, pair.lease
-    if pair.keeps_deadline and old != NULL:
+    if pair.keeps_expiry and old != NULL:
         record.deadline_ms, record.lease = old.deadline_ms, old.lease
     if pair.version == NEXT_VERSION:
         record.version = 1 if old == NULL else version_of(old) + 1
@@ -100,12 +100,12 @@ cdef inline Record _record_of(const Pair *pair, uint64_t revision, const Record 
 
 
 cdef inline int _record_put(Recorder *recorder, const MDB_val *key, const MDB_val *old, const Record *record,
-                            bint keeps_deadline) noexcept nogil:
+                            bint keeps_expiry) noexcept nogil:
     if recorder == NULL:
         return 0
     if put_notes_add(&recorder.notes, PutNote(record.mod_revision, record.create_revision,
-                                              record.deadline_ms if keeps_deadline else 0, record.version,
-                                              record.lease)) < 0:
+                                              record.deadline_ms if keeps_expiry else 0,
+                                              record.version, record.lease)) < 0:
         return ENOMEM
     return record_change(recorder, key, old, 0)
 
@@ -130,7 +130,7 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
         table.is_estimate = True
     record = _record_of(pair, revision, &before)
     record.frame = frame
-    code = _record_put(recorder, stored, old, &record, pair.keeps_deadline)
+    code = _record_put(recorder, stored, old, &record, pair.keeps_expiry)
     if code != 0:
         return code
     slot.mv_data = NULL
@@ -143,17 +143,18 @@ cdef int _replace(MDB_cursor *cursor, Table *table, Recorder *recorder, MDB_val 
     table.stored_bytes += slot.mv_size - old_size
     table.logical_bytes += logical_size(pair.key.size, record.value.size)
     table.logical_bytes -= min(table.logical_bytes, logical_size(pair.key.size, before.value.size))
-    return (_move_deadline(cursor, table, pair.key, before.deadline_ms, record.deadline_ms)
+    return (_move_expiry(cursor, table, pair.key, before.deadline_ms, record.deadline_ms)
             or _move_lease(cursor, table, pair.key, before.lease, record.lease))
 
 
 cdef int pair_index(MDB_cursor *cursor, uint64_t table, Slice key, const Record *record) noexcept nogil:
-    return ((deadline_add(cursor, table, record.deadline_ms, key) if record.deadline_ms else 0)
+    return ((expiry_add(cursor, table, record.deadline_ms, key) if record.deadline_ms else 0)
             or (attached_add(cursor, table, record.lease, key) if record.lease else 0))
 
 
 cdef inline int _unindex(MDB_cursor *cursor, const Table *table, Slice key, const Record *record) noexcept nogil:
-    return _move_deadline(cursor, table, key, record.deadline_ms, 0) or _move_lease(cursor, table, key, record.lease, 0)
+    return (_move_expiry(cursor, table, key, record.deadline_ms, 0)
+            or _move_lease(cursor, table, key, record.lease, 0))
 
 
 cdef inline int _move_lease(MDB_cursor *cursor, const Table *table, Slice key, uint64_t before,
@@ -164,15 +165,15 @@ cdef inline int _move_lease(MDB_cursor *cursor, const Table *table, Slice key, u
             or (attached_add(cursor, table.id, after, key) if after else 0))
 
 
-cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint64_t before_ms,
-                        uint64_t after_ms) noexcept nogil:
+cdef int _move_expiry(MDB_cursor *cursor, const Table *table, Slice key, uint64_t before_ms,
+                      uint64_t after_ms) noexcept nogil:
     cdef int code = 0
     if before_ms == after_ms:
         return 0
     if before_ms:
-        code = deadline_remove(cursor, table.id, before_ms, key)
+        code = expiry_remove(cursor, table.id, before_ms, key)
     if code == 0 and after_ms:
-        code = deadline_add(cursor, table.id, after_ms, key)
+        code = expiry_add(cursor, table.id, after_ms, key)
     return code
 
 
@@ -216,7 +217,7 @@ cdef int _touch(MDB_cursor *cursor, Table *table, Recorder *recorder, const Pair
     record_write(&stored, &value, &record)
     table.byte_count += plain_size(&value)
     table.stored_bytes += value.mv_size
-    return _move_deadline(cursor, table, renewal.key, before_ms, deadline_ms)
+    return _move_expiry(cursor, table, renewal.key, before_ms, deadline_ms)
 
 
 cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Recorder *recorder, const Query *query,
@@ -308,7 +309,7 @@ cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, S
     key.data = key_bytes + TABLE_ID_SIZE
     is_deleted[0] = False
     cdef int code = (attached_remove(cursor, table.id, lease, key) if lease
-                     else deadline_remove(cursor, table.id, deadline_ms, key))
+                     else expiry_remove(cursor, table.id, deadline_ms, key))
     if code == 0:
         code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
     if code != 0 or record_parse(&value, &record) < 0 or (
@@ -321,7 +322,7 @@ cdef int _delete_indexed(MDB_cursor *cursor, Table *table, Recorder *recorder, S
     is_deleted[0] = True
     count_removed(table, &removed)
     if lease:
-        return _move_deadline(cursor, table, key, record.deadline_ms, 0)
+        return _move_expiry(cursor, table, key, record.deadline_ms, 0)
     return _move_lease(cursor, table, key, record.lease, 0)
 
 
@@ -390,7 +391,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, Recorder *recorder, cons
     cdef int code
     if ranged:
         _stored_end(end_bytes, table.id, query.range_end, &end)
-        code = deadline_first(cursor, table.id, &deadline_ms, &first)
+        code = expiry_first(cursor, table.id, &deadline_ms, &first)
         if code == MDB_NOTFOUND:
             code = attached_any(cursor, table.id)
         if code != 0 and code != MDB_NOTFOUND:

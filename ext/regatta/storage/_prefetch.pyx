@@ -12,7 +12,7 @@ from regatta.base.wire._etcd cimport (
 )
 from regatta.storage._catalogue cimport META_GROUP, Group, group_load
 from regatta.storage._env cimport cursor_close, cursor_open, get, txn_abort, txn_begin, txn_check
-from regatta.storage._expiry_index cimport deadline_first, deadline_next
+from regatta.storage._expiry_index cimport expiry_first, expiry_next
 from regatta.storage._lanes cimport Lane, item_data
 from regatta.storage._lmdb_h cimport MDB_RDONLY, MDB_cursor, MDB_dbi, MDB_txn, MDB_val
 from regatta.storage._page_cache cimport (
@@ -211,10 +211,10 @@ cdef void visit_expired(Prefetch *run, uint64_t until_ms) noexcept nogil:
     cdef Slice key
     if cursor_open(run.txn, run.data, &cursor) != 0:
         return
-    cdef int code = deadline_first(cursor, run.tables[0], &deadline_ms, &key)
+    cdef int code = expiry_first(cursor, run.tables[0], &deadline_ms, &key)
     while code == 0 and deadline_ms <= until_ms and count < expired_keys_max:
         visit_key(run, key, True)
-        code, count = deadline_next(cursor, run.tables[0], &deadline_ms, &key), count + 1
+        code, count = expiry_next(cursor, run.tables[0], &deadline_ms, &key), count + 1
     cursor_close(cursor)
 
 

@@ -15,7 +15,7 @@ from regatta.storage._lmdb_h cimport MDB_cursor, MDB_dbi, MDB_txn
 cdef struct PutNote:
     uint64_t revision
     uint64_t create_revision
-    uint64_t kept_deadline_ms   # 0 unless the put kept an expiry time
+    uint64_t kept_expiry_ms     # 0 unless the put kept an expiry time
     uint64_t version            # as in the key's record
     uint64_t lease
 

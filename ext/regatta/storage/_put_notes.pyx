@@ -19,12 +19,13 @@ cdef int put_notes_add(PutNotes *notes, PutNote note) noexcept nogil:
     if buffer_reserve(out, NOTE_SIZE_MAX) < 0:
         return -1
     at = varint_write(out.data + out.size, note.revision - (notes.revision if out.size else 0))
-    at = varint_write(at, (note.revision - note.create_revision) << 1 | (is_long or note.kept_deadline_ms > 0))
+    at = varint_write(at, (note.revision - note.create_revision) << 1 | (is_long
+                                                                         or note.kept_expiry_ms > 0))
     if is_long:
-        at = varint_write(varint_write(at, 0), note.kept_deadline_ms)
+        at = varint_write(varint_write(at, 0), note.kept_expiry_ms)
         at = varint_write(varint_write(at, note.version), note.lease)
-    elif note.kept_deadline_ms:
-        at = varint_write(at, note.kept_deadline_ms)
+    elif note.kept_expiry_ms:
+        at = varint_write(at, note.kept_expiry_ms)
     out.size, notes.revision = at - out.data, note.revision
     return 0
 
@@ -60,13 +61,13 @@ cdef inline bint _parse(PutNoteReader *reader) noexcept nogil:
     cdef const uint8_t *end = reader.rest.data + reader.rest.size
     cdef uint64_t step = 0, age = 0
     cdef const uint8_t *at = varint_read(reader.rest.data, end, &step)
-    reader.next.kept_deadline_ms = reader.next.version = reader.next.lease = 0
+    reader.next.kept_expiry_ms = reader.next.version = reader.next.lease = 0
     if at != NULL:
         at = varint_read(at, end, &age)
     if at != NULL and age & 1:
-        at = varint_read(at, end, &reader.next.kept_deadline_ms)
-    if at != NULL and age & 1 and reader.next.kept_deadline_ms == 0:
-        at = varint_read(at, end, &reader.next.kept_deadline_ms)
+        at = varint_read(at, end, &reader.next.kept_expiry_ms)
+    if at != NULL and age & 1 and reader.next.kept_expiry_ms == 0:
+        at = varint_read(at, end, &reader.next.kept_expiry_ms)
         at = NULL if at == NULL else varint_read(at, end, &reader.next.version)
         at = NULL if at == NULL else varint_read(at, end, &reader.next.lease)
     if at == NULL:

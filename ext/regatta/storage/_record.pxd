@@ -13,7 +13,7 @@ from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
 from regatta.base.wire._checksum cimport crc32c
-from regatta.base.wire._command cimport DEADLINE_FIELD, LEASE_FIELD, VERSION_FIELD
+from regatta.base.wire._command cimport EXPIRY_FIELD, LEASE_FIELD, VERSION_FIELD
 from regatta.base.wire._reader cimport Slice
 from regatta.base.wire._sized cimport far_number_size, far_number_write
 from regatta.base.wire._varint cimport varint_read, varint_size, varint_write
@@ -33,7 +33,7 @@ cdef enum:
     TABLE_ID_SIZE = 8
     USER_KEY_MAX = 1024
     STORED_KEY_MAX = 1032
-    DEADLINE_KEY_MAX = 1040     # longest key in `storage._expiry_index`
+    EXPIRY_KEY_MAX = 1040       # longest key in `storage._expiry_index`
     CHECKSUM_SIZE = 4
     TAG_PLAIN_SIZE = 0x08       # since format 23
     TAG_CREATE_REVISION = 0x10
@@ -98,7 +98,7 @@ cdef inline uint64_t version_of(const Record *record) noexcept nogil:
 cdef inline bint key_size_is_right(const uint8_t *key, size_t size) noexcept nogil:
     """Return whether *size* is valid for a stored key or a key of an index."""
     return TABLE_ID_SIZE < size <= STORED_KEY_MAX or (
-        STORED_KEY_MAX < size <= DEADLINE_KEY_MAX and key[0] & 0x80)
+        STORED_KEY_MAX < size <= EXPIRY_KEY_MAX and key[0] & 0x80)
 
 
 cdef inline uint32_t stored_checksum(const MDB_val *key, const MDB_val *value) noexcept nogil:
@@ -146,7 +146,7 @@ cdef inline int record_parse(const MDB_val *value, Record *record) noexcept nogi
         return -1
     record.deadline_ms = record.version = record.lease = 0
     if at != end and at[0] != TAG_VALUE:
-        at = _far_parse(at, end, DEADLINE_FIELD, &record.deadline_ms)
+        at = _far_parse(at, end, EXPIRY_FIELD, &record.deadline_ms)
         at = _far_parse(at, end, VERSION_FIELD, &record.version)
         at = _far_parse(at, end, LEASE_FIELD, &record.lease)
         if at == NULL:
@@ -225,7 +225,7 @@ cdef inline void record_write(const MDB_val *key, MDB_val *slot,
     at = varint_write(at + 1, record.create_revision)
     at[0] = TAG_MOD_REVISION
     at = varint_write(at + 1, record.mod_revision)
-    at = far_number_write(at, DEADLINE_FIELD, record.deadline_ms)
+    at = far_number_write(at, EXPIRY_FIELD, record.deadline_ms)
     at = far_number_write(far_number_write(at, VERSION_FIELD, record.version), LEASE_FIELD, record.lease)
     if record.value.size:
         at[0] = TAG_VALUE

@@ -43,7 +43,7 @@ from regatta.storage._deletions cimport (
 )
 from regatta.storage._env cimport cursor_close, cursor_open, cursor_put
 from regatta.storage._etcd_txn cimport TXN_DEPTH_MAX, etcd_pair_of, takes_failure
-from regatta.storage._increments cimport DEADLINE_SIZE
+from regatta.storage._increments cimport EXPIRY_SIZE
 from regatta.storage._leases cimport lease_of, lease_release
 from regatta.storage._lmdb_h cimport MDB_RESERVE, MDB_cursor, MDB_val
 from regatta.storage._outcomes cimport (
@@ -174,12 +174,12 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
         return _run_replicated(run, message)
     if command.type == COMMAND_INCREMENT:
         pair = plain_pair(command.kv.key, rest)
-        pair.keeps_deadline = True
+        pair.keeps_expiry = True
         return _put(run, &pair)
     if command.type == COMMAND_INCREMENT_WITH_TTL:
-        if rest.size <= DEADLINE_SIZE:
+        if rest.size <= EXPIRY_SIZE:
             return MARKS_DAMAGED
-        pair = plain_pair(command.kv.key, Slice(rest.data + DEADLINE_SIZE, rest.size - DEADLINE_SIZE))
+        pair = plain_pair(command.kv.key, Slice(rest.data + EXPIRY_SIZE, rest.size - EXPIRY_SIZE))
         pair.deadline_ms = number_read(rest.data)
         return _put(run, &pair)
     if command.type == COMMAND_EXPIRE:

@@ -31,7 +31,7 @@ from regatta.storage._page_faults cimport (
 )
 from regatta.storage._read_snapshot cimport indicates_damage
 from regatta.storage._record cimport (
-    DEADLINE_KEY_MAX, TABLE_ID_SIZE, number_read, number_write, checksum_matches, key_size_is_right,
+    EXPIRY_KEY_MAX, TABLE_ID_SIZE, number_read, number_write, checksum_matches, key_size_is_right,
 )
 from regatta.storage._table_sizes cimport Table, count_added, empty_table, has_estimated_bytes
 
@@ -102,7 +102,7 @@ cdef class Scrub:
     cdef MDB_cursor *tables     # cursor on the catalogue in the current slice
     # Where the next slice continues.
     cdef int stage
-    cdef uint8_t[DEADLINE_KEY_MAX] position
+    cdef uint8_t[EXPIRY_KEY_MAX] position
     cdef size_t position_size   # 0 for the beginning of the tree
     # The table that is being checked, or 0, and the last one that was checked.
     cdef uint64_t table
@@ -522,7 +522,7 @@ cdef class Scrub:
         return STOPPED
 
     cdef void _set_position(self, const Key *key) noexcept nogil:
-        self.position_size = min(key.size, <size_t>DEADLINE_KEY_MAX)
+        self.position_size = min(key.size, <size_t>EXPIRY_KEY_MAX)
         memcpy(self.position, key.data, self.position_size)
 
 

@@ -237,7 +237,7 @@ cdef int staging_drop_expired(MDB_txn *txn, MDB_dbi data, const Group *group, Re
             code = lease_find(txn, data, group.table.id, pair.lease)
             if code == MDB_NOTFOUND:
                 code = lease_release(rebase.target, &restoring.table, NULL, pair.lease, NULL, &count)
-        elif pair.keeps_deadline and restoring.purpose != PURPOSE_UNSTATED and 1 <= pair.key.size <= USER_KEY_MAX:
+        elif pair.keeps_expiry and restoring.purpose != PURPOSE_UNSTATED and 1 <= pair.key.size <= USER_KEY_MAX:
             code = _drop_without_ttl(&rebase, pair.key)
     rebase_close(&rebase)
     return code

@@ -69,7 +69,7 @@ from regatta.storage._env cimport Environment, error_text, txn_abort, txn_begin
 from regatta.storage._era_commands cimport (
     Trim, history_abandon, history_close_gap, history_discard, history_select, history_trim,
 )
-from regatta.storage._expiry_index cimport DEADLINES_OF
+from regatta.storage._expiry_index cimport EXPIRIES_OF
 from regatta.storage._groups cimport (
     CachedGroup, group_changed, group_find, groups_committed, groups_clear, groups_free,
     groups_store,
@@ -773,8 +773,8 @@ cdef class StateMachine(BatchWriter):
             elif code == 0:
                 code = pairs_discard(txn, self.environment.data, table, &pairs_left, &bytes_left)
                 if code == 0 and pairs_left > 0 and bytes_left > 0:
-                    code = pairs_discard(txn, self.environment.data, DEADLINES_OF | table, &pairs_left,
-                                         &bytes_left)
+                    code = pairs_discard(txn, self.environment.data, EXPIRIES_OF | table,
+                                         &pairs_left, &bytes_left)
                 if code == 0 and pairs_left > 0 and bytes_left > 0:
                     code = pairs_discard(txn, self.environment.data, LEASES_OF | table, &pairs_left, &bytes_left)
                 if code == 0:

@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 
 from regatta.base import limits
 from regatta.base.errors import (
-    NO_DEADLINES,
     NO_FOLLOWING,
     NO_HISTORY,
+    NO_TTLS,
     FailedPrecondition,
     Outcome,
     Reason,
@@ -341,7 +341,7 @@ class Engine:
         """
         clock = self._driver.clock
         if not clock.is_open:
-            self.peers.require(DEADLINES, NO_DEADLINES)
+            self.peers.require(DEADLINES, NO_TTLS)
             if not clock.is_set:
                 raise Unavailable(
                     "this node does not know the cluster time yet",
@@ -406,7 +406,7 @@ class Engine:
         return self._driver.admission.setting_aside(next_bytes, total_bytes)
 
     async def propose_batch(
-        self, table: bytes, command: bytes, *, has_deadlines: bool = False
+        self, table: bytes, command: bytes, *, has_expiries: bool = False
     ) -> asyncio.Future[Applied]:
         """Propose an encoded Command with Kafka records, ordered after all earlier proposals.
 
@@ -414,7 +414,7 @@ class Engine:
         command, and raises the errors of `propose`. The future raises Aborted if a source is not at
         the stored position; the records of that source are not applied.
         """
-        if has_deadlines:
+        if has_expiries:
             self.time_ms()  # raises unless all nodes support TTLs
         group = await self.tables.for_write(table, is_topic=True)
         return self.propose(group, command, adds_data=True, author=b"kafka:" + table)

@@ -36,7 +36,7 @@ class ClusterView(NamedTuple):
         return 2 * len(self.reachable) > self.node_count
 
 
-class Deadlines(NamedTuple):
+class Expiries(NamedTuple):
     """A node's view of a table that has keys with expiry times."""
 
     first_ms: int  # the earliest expiry time
@@ -61,7 +61,7 @@ class Table:
         self.is_busy = False  # a job is running
         self._leader = 0  # the last leader that was reachable
 
-    def note(self, found: Deadlines, cluster: ClusterView, now_ms: int, *, runs: bool) -> None:
+    def note(self, found: Expiries, cluster: ClusterView, now_ms: int, *, runs: bool) -> None:
         """Record an observation; *runs* means that the process has not paused since the last."""
         self.first_ms, leader = found
         self.leads = leader == cluster.node
@@ -120,7 +120,7 @@ class Decisions:
         self._beat_ms = now_ms
 
     def look(
-        self, now_ms: int, cluster: ClusterView, found: Mapping[int, Deadlines]
+        self, now_ms: int, cluster: ClusterView, found: Mapping[int, Expiries]
     ) -> list[ExpiryJob]:
         """Return the jobs that are due in the tables that this node leads."""
         if self._settled_ms is None and cluster.has_majority:

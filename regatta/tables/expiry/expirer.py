@@ -14,9 +14,9 @@ from regatta.pb.mvcc_pb2 import Command, CommandResult
 from regatta.storage import ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.storage._expiry_index import count_added
-from regatta.storage._expiry_reader import due_keys, first_deadlines, has_expiry_times
+from regatta.storage._expiry_reader import due_keys, first_expiries, has_expiry_times
 from regatta.storage.table_meta import TableRole
-from regatta.tables.expiry.decisions import ClusterView, Deadlines, Decisions, ExpiryJob, beat_ms
+from regatta.tables.expiry.decisions import ClusterView, Decisions, Expiries, ExpiryJob, beat_ms
 from regatta.tables.expiry.deletion import Due, expire
 from regatta.tables.expiry.heartbeat_file import Alive, AliveFile
 from regatta.tables.expiry.outages import Outage
@@ -96,7 +96,7 @@ class Expirer:
         if alive is not None and is_same_boot:
             self._time.go_on(alive.offset_ms, alive.steady_ms)
         with ReadSnapshot(data) as snapshot:
-            is_new = alive is None and not first_deadlines(snapshot)
+            is_new = alive is None and not first_expiries(snapshot)
         self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
         self._pace = Pace(lambda: (clock.monotonic(), driver.storage.machine.queued, count_added()))
         self._problem = ""  # why the last check failed
@@ -164,7 +164,7 @@ class Expirer:
         self._wanted.clear()
         try:
             with ReadSnapshot(self._data) as snapshot:
-                first, has_ttl_keys = first_deadlines(snapshot), has_expiry_times(snapshot)
+                first, has_ttl_keys = first_expiries(snapshot), has_expiry_times(snapshot)
         except RegattaError as error:
             if str(error) != self._problem:
                 self._problem = str(error)
@@ -173,7 +173,7 @@ class Expirer:
         self._problem = ""
         replicas = self._driver.handler.by_group
         found = {
-            group: Deadlines(first_ms, replicas[group].core.leader)
+            group: Expiries(first_ms, replicas[group].core.leader)
             for group, (_, first_ms) in first.items()
             if group in replicas and not self._is_followed(group)
         }

@@ -18,7 +18,7 @@ class Pace:
         """*counts* returns the time and the total numbers of log entries and expiry times."""
         self._counts = counts
         self._allowed = 0.0
-        self._noted_s, self._entries, self._deadlines = counts()
+        self._noted_s, self._entries, self._expiries = counts()
         self._written_s = self._noted_s - quiet_s
 
     def step_pairs(self) -> int:
@@ -41,11 +41,11 @@ class Pace:
         return max(step_pairs_min - self._allowed, 0) / limits.expiry_pairs_per_s
 
     def _note(self) -> None:
-        now_s, entries, deadlines = self._counts()
+        now_s, entries, expiries = self._counts()
         if entries > self._entries:
             self._entries, self._written_s = entries, now_s
-        more = (now_s - self._noted_s) * limits.expiry_pairs_per_s + deadlines - self._deadlines
+        more = (now_s - self._noted_s) * limits.expiry_pairs_per_s + expiries - self._expiries
         is_quiet = now_s - self._written_s >= quiet_s
         most = limits.expiry_step_pairs_max
         self._allowed = most if is_quiet else min(self._allowed + more, most)
-        self._noted_s, self._deadlines = now_s, deadlines
+        self._noted_s, self._expiries = now_s, expiries

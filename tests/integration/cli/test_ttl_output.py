@@ -30,10 +30,10 @@ def test_loaded_key_has_ttl_that_remained_at_dump(user: User, table: str) -> Non
     found = [
         json.loads(line) for line in user.run("scan", f"{table}-2", "-o", "jsonl").out.splitlines()
     ]
-    deadlines = {one["key"]: one["deadline_ms"] for one in found if "deadline_ms" in one}
-    assert list(deadlines) == ["ends"]
+    expiries = {one["key"]: one["deadline_ms"] for one in found if "deadline_ms" in one}
+    assert list(expiries) == ["ends"]
     # The node and this process share a clock, but the node's time starts at a whole second.
-    assert begun_ms - 1000 < deadlines["ends"] - lines[-1]["ttl_ms"] < ended_ms + 1000
+    assert begun_ms - 1000 < expiries["ends"] - lines[-1]["ttl_ms"] < ended_ms + 1000
 
 
 @pytest.mark.long

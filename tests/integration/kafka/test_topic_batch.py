@@ -122,7 +122,7 @@ def check_counts(batch: TopicBatch) -> None:
     assert batch.record_count == sum(len(operations(part)) for part in parts)
     assert batch.skipped_count == sum(part.source.skipped for part in parts)
     pairs = [pair for part in parts for run in part.sequence for pair in run.batch]
-    assert batch.has_deadlines == any(pair.deadline_ms for pair in pairs)
+    assert batch.has_expiries == any(pair.deadline_ms for pair in pairs)
     assert batch.partitions == tuple((part.source.partition, part.source.next) for part in parts)
 
 

@@ -137,7 +137,7 @@ def test_changed_ttl_is_reported_until_table_is_reloaded(
 
 
 @pytest.mark.parametrize(
-    ("stored_ms", "has_deadlines", "ttl_ms", "differs"),
+    ("stored_ms", "has_expiries", "ttl_ms", "differs"),
     [
         (5, True, 5, False),
         (NO_TTL, False, 0, False),
@@ -151,10 +151,10 @@ def test_changed_ttl_is_reported_until_table_is_reloaded(
     ],
 )
 def test_stored_ttl_is_compared_with_flag(
-    stored_ms: int, has_deadlines: bool | None, ttl_ms: int, differs: bool
+    stored_ms: int, has_expiries: bool | None, ttl_ms: int, differs: bool
 ) -> None:
     positions = [Position(TOPIC, 0, 9, 9, 0, b"", ttl_ms=stored_ms)]
-    ttls = StoredTtls(positions, ttl_ms, has_deadlines=has_deadlines)
+    ttls = StoredTtls(positions, ttl_ms, has_expiries=has_expiries)
     assert ttls.differs == differs
     assert ttls.after_records(0) == (SEVERAL if differs else ttl_ms or NO_TTL)
     assert ttls.after_records(1) == (ttl_ms or NO_TTL)

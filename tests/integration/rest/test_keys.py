@@ -86,15 +86,15 @@ def test_http2_settings_of_client_do_not_change_responses(
 
 
 def test_ttl_is_set_kept_and_removed(http: Connection, keys: str) -> None:
-    def deadline_after(query: str) -> int:
+    def expiry_after(query: str) -> int:
         assert http.put(f"{keys}/a{query}", b"1").status == 200
         return int(http.get(f"{keys}/a").headers.get("regatta-deadline-ms", 0))
 
     for query in ("?ttl=90m", "?ttl=1h30m", "?ttl=1.5h", "?ttl=5400s", "?ttl=5400000ms"):
-        before_s, deadline_ms = time.time(), deadline_after(query)
+        before_s, deadline_ms = time.time(), expiry_after(query)
         assert before_s - 5 < deadline_ms / 1000 - 5400 < time.time() + 5
-    assert deadline_after("?keep_ttl=true") == deadline_ms
-    assert deadline_after("") == 0
+    assert expiry_after("?keep_ttl=true") == deadline_ms
+    assert expiry_after("") == 0
 
 
 @pytest.mark.parametrize(

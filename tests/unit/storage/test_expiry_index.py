@@ -8,7 +8,7 @@ import pytest
 from regatta.base.errors import Code
 from regatta.pb.mvcc_pb2 import CommandResult, Compare, RequestOp
 from regatta.storage import ReadSnapshot, StateMachine
-from regatta.storage._expiry_reader import due_keys, first_deadlines
+from regatta.storage._expiry_reader import due_keys, first_expiries
 from tests.unit.storage.commands import END, txn_of
 from tests.unit.storage.random_commands import (
     STEPS,
@@ -53,13 +53,13 @@ def test_expiry_index_tracks_puts_and_deletes(tmp_path: Path) -> None:
         applier.apply(put_until(b"a", 50), put_until(b"b", 40), put(b"c"))
         assert check(applier) == {b"a": 50, b"b": 40, b"c": 0}
         with ReadSnapshot(machine.environment) as snapshot:
-            assert first_deadlines(snapshot) == {GROUP: (applier.state().table_id, 40)}
+            assert first_expiries(snapshot) == {GROUP: (applier.state().table_id, 40)}
         applier.apply(put_until(b"a", -1, b"kept"), put(b"b"), put_until(b"c", -1))
         assert check(applier) == {b"a": 50, b"b": 0, b"c": 0}
         applier.apply(delete(b"a"))
         assert check(applier) == {b"b": 0, b"c": 0}
         with ReadSnapshot(machine.environment) as snapshot:
-            assert first_deadlines(snapshot) == {}
+            assert first_expiries(snapshot) == {}
 
 
 def test_touch_never_shortens_ttl(tmp_path: Path) -> None:

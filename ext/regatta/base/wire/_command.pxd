@@ -68,7 +68,7 @@ cdef enum:
     RESULT_NUMBER_FIELD = 101
     RESULT_REST_FIELD = 102
     RESULT_ETCD_FIELD = 103
-    DEADLINE_FIELD = 100        # field numbers in a KeyValue
+    EXPIRY_FIELD = 100          # field numbers in a KeyValue
     VERSION_FIELD = 101
     LEASE_FIELD = 102
     NEXT_VERSION = -1           # as the version of a put: one more than the key has
@@ -105,7 +105,7 @@ cdef struct Pair:               # a decoded KeyValue
     Slice key
     Slice value
     uint64_t deadline_ms        # expiry time; 0 for none
-    bint keeps_deadline         # keep the key's current expiry time and lease
+    bint keeps_expiry           # keep the key's current expiry time and lease
     uint64_t create_revision    # a renewed key must have this revision; 0 matches any
     uint64_t mod_revision       # with a version above 0, a put stores both revisions
     int64_t version             # 0 unless the table has a key space; may be NEXT_VERSION
@@ -192,7 +192,7 @@ cdef struct Operation:          # one operation of a transaction
     bint prev_kv
     bint count
     uint64_t ttl_ms             # TTL of a put; 0 for none
-    bint keeps_deadline
+    bint keeps_expiry
     uint64_t lease
 
 cdef struct Comparison:
@@ -212,8 +212,8 @@ cdef int pair_decode(Slice message, Pair *pair) noexcept nogil
 cdef int operation_decode(Slice message, Operation *operation) noexcept nogil
 cdef int comparison_decode(Slice message, Comparison *comparison) noexcept nogil
 # Return the value to encode in a KeyValue's expiry time field.
-cdef inline uint64_t deadline_of(const Pair *pair) noexcept nogil:
-    return <uint64_t>-1 if pair.keeps_deadline else pair.deadline_ms
+cdef inline uint64_t expiry_of(const Pair *pair) noexcept nogil:
+    return <uint64_t>-1 if pair.keeps_expiry else pair.deadline_ms
 
 
 # Return a key and a value as a put that sets nothing else.
@@ -233,7 +233,7 @@ cdef inline void count_version(Pair *pair, bint counts_versions) noexcept nogil:
 cdef inline Pair pair_of(const Operation *operation, const Command *command) noexcept nogil:
     return Pair(operation.key, operation.value,
                 command.time_ms + operation.ttl_ms if operation.ttl_ms and command.time_ms else 0,
-                operation.keeps_deadline, 0, 0, NEXT_VERSION if command.counts_versions else 0,
+                operation.keeps_expiry, 0, 0, NEXT_VERSION if command.counts_versions else 0,
                 operation.lease if command.has_leases else 0)
 
 

@@ -172,9 +172,9 @@ cdef int _pair_merge(Slice message, Pair *pair) noexcept nogil:
                 pair.value = field.bytes
         elif field.kind == KIND_VARINT and field.number == 2:
             pair.create_revision = field.value
-        elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
-            pair.keeps_deadline = field.value == <uint64_t>-1
-            pair.deadline_ms = 0 if pair.keeps_deadline else field.value
+        elif field.kind == KIND_VARINT and field.number == EXPIRY_FIELD:
+            pair.keeps_expiry = field.value == <uint64_t>-1
+            pair.deadline_ms = 0 if pair.keeps_expiry else field.value
         elif field.kind == KIND_VARINT and field.number == 3:
             pair.mod_revision = field.value
         elif field.kind == KIND_VARINT and field.number == VERSION_FIELD:
@@ -342,7 +342,7 @@ cdef void _set_flag(Operation *operation, Field field) noexcept nogil:
         elif field.number == 100:
             operation.ttl_ms = field.value
         elif field.number == 101:
-            operation.keeps_deadline = on
+            operation.keeps_expiry = on
         elif field.number == LEASE_FIELD:
             operation.lease = field.value
     elif field.number == 4:

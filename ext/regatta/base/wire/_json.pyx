@@ -21,7 +21,7 @@ cdef enum:
     CREATE_REVISION = 2
     MOD_REVISION = 3
     VALUE = 4
-    DEADLINE = 100
+    EXPIRY = 100
     # Field numbers of a Change.
     PUT = 1
     DELETED = 2
@@ -395,7 +395,7 @@ cdef void pair_read(Slice message, Pair *pair) noexcept nogil:
                 pair.create_revision = <int64_t>field.value
             elif field.number == MOD_REVISION:
                 pair.mod_revision = <int64_t>field.value
-            elif field.number == DEADLINE:
+            elif field.number == EXPIRY:
                 pair.deadline_ms = <int64_t>field.value
 
 

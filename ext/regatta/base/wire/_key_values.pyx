@@ -9,7 +9,7 @@ from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserv
 from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_DUMMY,
     COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_WRITTEN_FIELD,
-    DEADLINE_FIELD, LEASE_FIELD, VERSION_FIELD, Command, command_decode, deadline_of,
+    EXPIRY_FIELD, LEASE_FIELD, VERSION_FIELD, Command, command_decode, expiry_of,
 )
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
@@ -17,7 +17,7 @@ from regatta.base.wire._sized cimport (
 )
 
 from regatta.base import limits
-from regatta.base.errors import NO_DEADLINES, NO_KEY_SPACES, FailedPrecondition, Reason
+from regatta.base.errors import NO_TTLS, NO_KEY_SPACES, FailedPrecondition, Reason
 
 cdef enum:
     HEAD_SIZE = 8
@@ -27,7 +27,7 @@ cdef enum:
     REVISION_FIELD = 5
     RANGE_END_FIELD = 8
     MALFORMED = -1
-    HAS_DEADLINE = -2
+    HAS_EXPIRY = -2
     HAS_VERSION = -3
 
 cdef size_t key_size_max = limits.key_bytes_max
@@ -71,7 +71,7 @@ cdef inline bint has_revisions(const Pair *pair) noexcept nogil:
 
 
 cdef inline size_t pair_size(const Pair *pair) noexcept nogil:
-    return (bytes_size(pair.key.size) + bytes_size(pair.value.size) + far_number_size(deadline_of(pair))
+    return (bytes_size(pair.key.size) + bytes_size(pair.value.size) + far_number_size(expiry_of(pair))
             + far_number_size(<uint64_t>pair.version) + far_number_size(pair.lease)
             + (number_size(pair.create_revision) + number_size(pair.mod_revision) if has_revisions(pair) else 0))
 
@@ -82,7 +82,7 @@ cdef inline uint8_t *pair_write(uint8_t *at, int number, const Pair *pair, size_
     if has_revisions(pair):
         at = number_write(number_write(at, 2, pair.create_revision), 3, pair.mod_revision)
     at = bytes_write(at, 4, pair.value.data, pair.value.size)
-    at = far_number_write(at, DEADLINE_FIELD, deadline_of(pair))
+    at = far_number_write(at, EXPIRY_FIELD, expiry_of(pair))
     return far_number_write(far_number_write(at, VERSION_FIELD, <uint64_t>pair.version), LEASE_FIELD, pair.lease)
 
 
@@ -102,8 +102,8 @@ def take_records(bytes records not None, size_t start, size_t size_max, bint all
             raise MemoryError
         if code == MALFORMED:
             raise ValueError("a record is malformed")
-        if code == HAS_DEADLINE:
-            raise FailedPrecondition(NO_DEADLINES, reason=Reason.UPGRADE_REQUIRED)
+        if code == HAS_EXPIRY:
+            raise FailedPrecondition(NO_TTLS, reason=Reason.UPGRADE_REQUIRED)
         if code == HAS_VERSION:
             raise FailedPrecondition(NO_KEY_SPACES, reason=Reason.UPGRADE_REQUIRED)
         return (type, PyBytes_FromStringAndSize(<char *>fields.data, <Py_ssize_t>fields.size),
@@ -116,7 +116,7 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, bint allows_vers
                  Buffer *fields) noexcept nogil:
     """Consume as many records of *rest* as fit into one command; stop at an incomplete record.
 
-    Returns HAS_DEADLINE for a key with a TTL, unless *allows_ttl*, and likewise HAS_VERSION.
+    Returns HAS_EXPIRY for a key with a TTL, unless *allows_ttl*, and likewise HAS_VERSION.
     """
     cdef Slice after, message
     cdef Slice before = Slice(NULL, 0)
@@ -129,8 +129,8 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, bint allows_vers
             return code
         if command_decode(message, &command) < 0 or not _is_good(&command):
             return MALFORMED
-        if not allows_ttl and deadline_of(&command.kv):
-            return HAS_DEADLINE
+        if not allows_ttl and expiry_of(&command.kv):
+            return HAS_EXPIRY
         if not allows_versions and (command.kv.version or command.kv.lease):
             return HAS_VERSION
         if command.type == COMMAND_DUMMY and command.revision_floor:    # returned on its own

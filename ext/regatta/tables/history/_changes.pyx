@@ -7,7 +7,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 
 from regatta.base.wire._buffer cimport buffer_free, buffer_reserve
 from regatta.base.wire._checksum cimport crc32c
-from regatta.base.wire._command cimport DEADLINE_FIELD, LEASE_FIELD, VERSION_FIELD
+from regatta.base.wire._command cimport EXPIRY_FIELD, LEASE_FIELD, VERSION_FIELD
 from regatta.base.wire._reader cimport Field, field_next
 from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
@@ -157,7 +157,7 @@ cdef inline uint8_t *previous_write(uint8_t *at, const Selection *selection,
 cdef int put_append(Buffer *out, const Selection *selection, const Pair *pair, const PutNote *note,
                     const Previous *previous) noexcept nogil:
     cdef Slice value = Slice(NULL, 0) if selection.keys_only else pair.value
-    cdef uint64_t deadline_ms = note.kept_deadline_ms if pair.keeps_deadline else pair.deadline_ms
+    cdef uint64_t deadline_ms = note.kept_expiry_ms if pair.keeps_expiry else pair.deadline_ms
     cdef size_t size = (bytes_size(pair.key.size) + number_size(note.create_revision)
                         + number_size(note.revision) + bytes_size(value.size)
                         + far_number_size(deadline_ms) + far_number_size(note.version) + far_number_size(note.lease))
@@ -168,7 +168,7 @@ cdef int put_append(Buffer *out, const Selection *selection, const Pair *pair, c
     at = head_write(out.data + out.size, CHANGES_FIELD, change)
     at = bytes_write(head_write(at, PUT_FIELD, size), 1, pair.key.data, pair.key.size)
     at = number_write(number_write(at, 2, note.create_revision), 3, note.revision)
-    at = far_number_write(bytes_write(at, 4, value.data, value.size), DEADLINE_FIELD, deadline_ms)
+    at = far_number_write(bytes_write(at, 4, value.data, value.size), EXPIRY_FIELD, deadline_ms)
     at = far_number_write(far_number_write(at, VERSION_FIELD, note.version), LEASE_FIELD, note.lease)
     out.size = previous_write(at, selection, previous) - out.data
     return 0

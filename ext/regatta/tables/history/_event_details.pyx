@@ -50,7 +50,7 @@ cdef int _guess_note(Details *details, Slice key, uint64_t revision, PutNote *no
         code = get(details.txn, details.data, &stored, &value)
     if code == 0 and record_parse(&value, &record) == 0 and record.create_revision <= revision:
         note.create_revision = record.create_revision
-        note.kept_deadline_ms = record.deadline_ms if record.mod_revision == revision else 0
+        note.kept_expiry_ms = record.deadline_ms if record.mod_revision == revision else 0
         if record.mod_revision == revision:
             note.version, note.lease = record.version, record.lease
     return 0 if code == MDB_NOTFOUND else code

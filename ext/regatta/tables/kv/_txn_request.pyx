@@ -197,7 +197,7 @@ cdef class TxnBytes:
                 others.append(begin[:rest.data - begin])
             elif (field.number - 1 != TXN_SUCCESS_FIELD or operation_decode(field.bytes, &operation) < 0
                   or operation.type not in (OP_PUT, OP_DELETE) or operation.range_end.size or operation.prev_kv
-                  or operation.keeps_deadline):
+                  or operation.keeps_expiry):
                 return None
             begin = rest.data
         return b"".join(others)

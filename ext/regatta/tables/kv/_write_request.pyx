@@ -8,7 +8,7 @@ from regatta.base.wire._command cimport (
     COMMAND_ADD_TTL, COMMAND_ANSWER_BYTES_MAX_FIELD, COMMAND_BY_FIELD, COMMAND_CHANGE_ID_FIELD, COMMAND_DELETE,
     COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PAIRS_MAX_FIELD, COMMAND_PUT,
     COMMAND_TIME_FIELD, COMMAND_TOUCH, COMMAND_TXN, COMPARE_EQUAL, COMPARE_NOT_EQUAL,
-    DEADLINE_FIELD, OP_DELETE, OP_NONE, OP_PUT, OP_RANGE, TARGET_CREATE_REVISION,
+    EXPIRY_FIELD, OP_DELETE, OP_NONE, OP_PUT, OP_RANGE, TARGET_CREATE_REVISION,
     TARGET_MOD_REVISION, TARGET_VALUE, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD, Comparison, Operation,
     comparison_decode, next_message, operation_decode,
 )
@@ -164,7 +164,7 @@ cdef int _add_operation(Slice message, Write *write) noexcept nogil:
     if operation.type == OP_PUT:
         write.adds_data = True
         write.has_ttl = write.has_ttl or operation.ttl_ms > 0
-        write.is_new = write.is_new or operation.ttl_ms > 0 or operation.keeps_deadline
+        write.is_new = write.is_new or operation.ttl_ms > 0 or operation.keeps_expiry
     if operation.type == OP_RANGE or operation.prev_kv:
         write.returns_pairs = True
     if operation.type != OP_RANGE:
@@ -272,7 +272,7 @@ cdef Fault fault_of_operation(Slice message, int *value) noexcept nogil:
     value[0] = <int>operation.value.size
     if operation.value.size > value_bytes_max:
         return LONG_VALUE
-    return fault_of_ttl(operation.ttl_ms, operation.keeps_deadline)
+    return fault_of_ttl(operation.ttl_ms, operation.keeps_expiry)
 
 
 cdef object error_of(Fault fault, int value):
@@ -343,7 +343,7 @@ cdef inline uint64_t txn_time(const Write *write) noexcept nogil:
     return write.time_ms if write.has_ttl else 0
 
 
-cdef uint64_t _deadline(const Write *write) noexcept nogil:
+cdef uint64_t _expiry(const Write *write) noexcept nogil:
     """Return the value of the KeyValue's deadline_ms field (the expiry time)."""
     if write.keeps_ttl:
         return <uint64_t>-1
@@ -352,7 +352,7 @@ cdef uint64_t _deadline(const Write *write) noexcept nogil:
 
 cdef size_t _pair_size(const Write *write) noexcept nogil:
     return (bytes_size(write.key.size) + number_size(write.create_revision)
-            + bytes_size(write.value.size) + far_number_size(_deadline(write)))
+            + bytes_size(write.value.size) + far_number_size(_expiry(write)))
 
 
 cdef int _command_type(const Write *write) noexcept nogil:
@@ -387,7 +387,7 @@ cdef void _single_write(uint8_t *at, const Write *write) noexcept nogil:
     at = bytes_write(at, 1, write.key.data, write.key.size)
     at = number_write(at, 2, write.create_revision)
     at = bytes_write(at, 4, write.value.data, write.value.size)
-    at = far_number_write(at, DEADLINE_FIELD, _deadline(write))
+    at = far_number_write(at, EXPIRY_FIELD, _expiry(write))
     if write.kind == WRITE_DELETE and write.range_end.size == 0:
         at = head_write(at, 8, 0)   # an optional field that is set to an empty value
     else:

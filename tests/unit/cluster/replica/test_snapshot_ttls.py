@@ -7,7 +7,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.pb.peer_pb2 import ChunkRequest
-from regatta.storage._expiry_reader import first_deadlines
+from regatta.storage._expiry_reader import first_expiries
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
 from tests.unit.cluster.replica.ttls import content_of, write_at_random
@@ -60,6 +60,6 @@ def test_expiry_times_survive_restart_and_are_cleared_by_reset(tmp_path: Path) -
             await write(engine, put(b"new"))
             assert [pair.key for pair in content_of(engine).pairs] == [b"new"]
             with engine.snapshot() as snapshot:
-                assert first_deadlines(snapshot) == {}
+                assert first_expiries(snapshot) == {}
 
     virtual_time.run(run())

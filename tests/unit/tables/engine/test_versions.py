@@ -16,7 +16,7 @@ NESTED = Command(type=Command.SEQUENCE, sequence=[put(b"beside"), UNKNOWN])
 STOPPED = "has a command that this version of Regatta does not support: upgrade this node"
 
 
-def stored_deadline(engine: Engine) -> int:
+def stored_expiry(engine: Engine) -> int:
     with engine.snapshot() as snapshot:
         scan = snapshot.scan(snapshot.find(TABLE).table_id, RangeRequest(key=b"job"))
         scan.finish_page()
@@ -33,7 +33,7 @@ def test_ttl_in_transaction_needs_proposers_time(
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             first, _ = await write(engine, put(b"first"), txn)
-            assert stored_deadline(engine) == deadline_ms
+            assert stored_expiry(engine) == deadline_ms
             request = WatchRequest(table=TABLE, key=b"job", since_revision=first)
             watch = await engine.watch(request)
             watch.begin()

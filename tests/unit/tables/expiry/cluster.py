@@ -139,7 +139,7 @@ class Node:
         alive, is_same_boot = self._file.read()
         if alive is not None and is_same_boot:
             self.time.go_on(alive.offset_ms, alive.steady_ms)
-        is_new = alive is None and not self._pairs.deadlines
+        is_new = alive is None and not self._pairs.expiries
         self.decisions = decisions.Decisions(None if is_new else alive.time_ms if alive else 0)
         self._next_look_ms = 0
         self._reported_ms: dict[int, int] = {}  # by node: up to when it has compensated for outages
@@ -214,7 +214,7 @@ class Node:
     def _look(self, now_ms: int) -> None:
         simulation, table = self.simulation, self.simulation.table
         first_ms = self.pairs().first_ms
-        found = {GROUP: decisions.Deadlines(first_ms, table.known[self.id])} if first_ms else {}
+        found = {GROUP: decisions.Expiries(first_ms, table.known[self.id])} if first_ms else {}
         reachable = [node.id for node in simulation.nodes.values() if self.reaches(node)]
         facts = decisions.ClusterView(
             *(self.id, reachable, len(simulation.nodes)),
@@ -368,10 +368,10 @@ class Group:
         self.log.append(command)
         for node in followers:
             self.stored[node.id] = len(self.log)
-        before = dict(self.state.deadlines)
+        before = dict(self.state.expiries)
         number = self.state.apply(command)
         if command.type == Command.EXPIRE:
-            for key in before.keys() - self.state.deadlines.keys():
+            for key in before.keys() - self.state.expiries.keys():
                 self._simulation.expired(key, before[key])
         return number
 

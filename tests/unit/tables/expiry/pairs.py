@@ -9,12 +9,12 @@ class Pairs:
     """The expiry times of a table's keys, 0 for none."""
 
     def __init__(self) -> None:
-        self.deadlines: dict[bytes, int] = {}
+        self.expiries: dict[bytes, int] = {}
 
     def apply(self, command: Command) -> int:
         """Apply an entry; return how many keys expired or were renewed."""
         if command.type == Command.PUT:
-            self.deadlines[command.kv.key] = command.kv.deadline_ms
+            self.expiries[command.kv.key] = command.kv.deadline_ms
             return 0
         if command.type == Command.TOUCH:
             return self._touch(command.kv.key, command.kv.deadline_ms)
@@ -24,20 +24,20 @@ class Pairs:
         last = command.time_ms, command.kv.key
         expired = [key for time_ms, key in self.due() if (time_ms, key) <= last]
         for key in expired:
-            del self.deadlines[key]
+            del self.expiries[key]
         return len(expired)
 
     def _touch(self, key: bytes, deadline_ms: int) -> int:
-        before_ms = self.deadlines.get(key, 0)
+        before_ms = self.expiries.get(key, 0)
         if before_ms:
-            self.deadlines[key] = max(before_ms, deadline_ms)
+            self.expiries[key] = max(before_ms, deadline_ms)
         return int(before_ms > 0)
 
     @property
     def first_ms(self) -> int:
         """The earliest expiry time, 0 for none."""
-        return min(filter(None, self.deadlines.values()), default=0)
+        return min(filter(None, self.expiries.values()), default=0)
 
     def due(self) -> Due:
         """Return all expiry times with their keys, sorted."""
-        return sorted((time_ms, key) for key, time_ms in self.deadlines.items() if time_ms)
+        return sorted((time_ms, key) for key, time_ms in self.expiries.items() if time_ms)

@@ -232,7 +232,7 @@ class Simulation:
             if deadline_ms > time_ms + owner.ttl_ms + extension_ms_max + self.back_ms + 1000:
                 self.fail(f"the key of {owner} will expire too late")
         for node in self.nodes.values():
-            if node.pairs().deadlines != self.table.state.deadlines:
+            if node.pairs().expiries != self.table.state.expiries:
                 self.fail(f"the replica of node {node.id} differs")
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from regatta.tables.expiry.decisions import (
     ClusterView,
-    Deadlines,
     Decisions,
+    Expiries,
     ExpiryJob,
     beat_ms,
     tolerance_ms,
@@ -37,7 +37,7 @@ class Node:
         self.now_ms += beat_ms
         self.decisions.beat(self.now_ms)
         cluster = ClusterView(1, reachable, 3, ahead_ms, is_sure, {2: reported_ms})
-        return self.decisions.look(self.now_ms, cluster, {GROUP: Deadlines(first_ms, leader)})
+        return self.decisions.look(self.now_ms, cluster, {GROUP: Expiries(first_ms, leader)})
 
 
 def test_leader_deletes_due_keys() -> None:

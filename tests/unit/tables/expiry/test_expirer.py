@@ -62,9 +62,9 @@ def test_stuck_table_does_not_block_others(tmp_path: Path, monkeypatch: pytest.M
 
 
 def test_failed_check_is_retried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    inner, failures = expirer.first_deadlines, iter(range(3))
+    inner, failures = expirer.first_expiries, iter(range(3))
 
-    def first_deadlines(snapshot: object) -> object:
+    def first_expiries(snapshot: object) -> object:
         if next(failures, None) is not None:
             raise ResourceExhausted("injected read failure")
         return inner(snapshot)
@@ -72,7 +72,7 @@ def test_failed_check_is_retried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"), table=b"table")
-            monkeypatch.setattr(expirer, "first_deadlines", first_deadlines)
+            monkeypatch.setattr(expirer, "first_expiries", first_expiries)
             await write_due(engine, b"table")
             await is_gone(engine, b"table")
         assert next(failures, None) is None

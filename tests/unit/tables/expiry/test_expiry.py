@@ -37,7 +37,7 @@ def wait_until_gone(table: Table, key: str) -> None:
     wait_until(lambda: table.get(key) is None, f"the expiry of {key}")
 
 
-def deadline_of(table: Table, key: str) -> int:
+def expiry_of(table: Table, key: str) -> int:
     """Return the expiry time of a key, which must exist."""
     pair = table.get(key)
     assert pair is not None, f"{key} is gone"
@@ -107,13 +107,13 @@ def test_key_survives_downtime_longer_than_its_ttl(
         with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
             table = client.table("table")
             table.put("a", "1", ttl_s=LONG_TTL_S)
-            first_ms = deadline_of(table, "a")
+            first_ms = expiry_of(table, "a")
             time.sleep(0.6)
         node.kill_9()
         time.sleep(LONG_TTL_S + 2)
         node.start()
         with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
             table = client.table("table")
-            wait_until(lambda: deadline_of(table, "a") > first_ms, "an extended expiry time")
+            wait_until(lambda: expiry_of(table, "a") > first_ms, "an extended expiry time")
             assert table.touch("a", 1)
             wait_until_gone(table, "a")

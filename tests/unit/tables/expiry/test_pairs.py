@@ -33,4 +33,4 @@ def test_model_and_state_machine_have_same_expiry_times(tmp_path: Path, seed: in
             command = random_command(random)
             ((_, _, payload),) = applier.apply(command)
             assert pairs.apply(command) == CommandResult.FromString(payload).number
-            assert {pair.key: pair.deadline_ms for pair in applier.key_values()} == pairs.deadlines
+            assert {pair.key: pair.deadline_ms for pair in applier.key_values()} == pairs.expiries

@@ -10,10 +10,10 @@ class Node:
     """Expires an unlimited supply of keys; each step takes a given time."""
 
     def __init__(self) -> None:
-        self.now_s, self.entries, self.deadlines = 100.0, 0, 0
-        self.pace = Pace(lambda: (self.now_s, self.entries, self.deadlines))
+        self.now_s, self.entries, self.expiries = 100.0, 0, 0
+        self.pace = Pace(lambda: (self.now_s, self.entries, self.expiries))
 
-    def run(self, seconds: float, step_s: float, writes: int, deadlines: int = 0) -> list[int]:
+    def run(self, seconds: float, step_s: float, writes: int, expiries: int = 0) -> list[int]:
         """Return the key count of each step. Each step sees *writes* client writes."""
         steps, end_s = [], self.now_s + seconds
         while self.now_s < end_s:
@@ -21,7 +21,7 @@ class Node:
             self.pace.take(steps[-1])
             self.now_s += step_s
             self.entries += 1 + writes
-            self.deadlines += deadlines
+            self.expiries += expiries
             self.now_s += self.pace.wait_s()
         return steps
 
@@ -43,4 +43,4 @@ def test_rate_is_independent_of_step_duration(step_s: float) -> None:
 
 def test_expiry_outpaces_new_ttls() -> None:
     node = Node()
-    assert sum(node.run(10, 0.005, writes=1, deadlines=500)) > node.deadlines
+    assert sum(node.run(10, 0.005, writes=1, expiries=500)) > node.expiries
