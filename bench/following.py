@@ -212,7 +212,9 @@ NAMES = ("lag", "cost", "idle", "copy")
 def has_all(follower: Client) -> bool:
     """Return whether a node is following all tables of its leader cluster."""
     status = follower.replication()
-    return not status.problem and all(one.revision and not one.waits_for for one in status.tables)
+    return not status.problem and all(
+        table.revision and not table.waits_for for table in status.tables
+    )
 
 
 def say(text: str) -> None:

@@ -109,7 +109,7 @@ def wait_until_quiet(node: Node) -> int:
     while size != previous:
         time.sleep(QUIET_S)
         tables = call(ListTablesRequest(with_sizes=True), timeout=TIMEOUT_S).tables
-        previous, size = size, sum(one.size.stored_bytes for one in tables)
+        previous, size = size, sum(table.size.stored_bytes for table in tables)
     return size
 
 

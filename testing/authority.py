@@ -91,7 +91,9 @@ class Issued(Certificate):
     def with_chain(self, *issuers: "Issued") -> "Issued":
         """Return the same certificate in a file that also has those of *issuers*."""
         path = self.key_path.with_suffix(".chain")
-        path.write_bytes(b"".join(one.certificate_path.read_bytes() for one in (self, *issuers)))
+        path.write_bytes(
+            b"".join(authority.certificate_path.read_bytes() for authority in (self, *issuers))
+        )
         return Issued(path, self.key_path)
 
     def flags(self, prefix: str = "--", suffix: str = "") -> list[str]:

@@ -121,7 +121,7 @@ class Driver:
         number = max(self.all) + 1
         node = self.all[number] = make_joining_node(list(self.nodes.values()), number)
         self.network.add(number, node.raft_port)
-        members = ",".join(f"{one}={self.address(one)}" for one in self.nodes)
+        members = ",".join(f"{other}={self.address(other)}" for other in self.nodes)
         node.flags = (
             f"--raft.node-id={number}",
             f"--raft.address={self.address(number)}",

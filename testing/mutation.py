@@ -185,11 +185,11 @@ def main(sets: Sequence[MutantSet], arguments: Sequence[str] | None = None) -> i
     options = parser.parse_args(arguments)
     seeds = range(options.first, options.first + options.seeds)
     start_s, jobs = time.monotonic(), {}
-    for one in sets:
-        for mutant in one.mutants:
-            if options.only in (label := f"{one.name}: {mutant.name}"):
-                _ = one.copy  # build it before the threads start
-                jobs[label] = partial(one.detect, mutant, seeds, options.steps)
+    for mutant_set in sets:
+        for mutant in mutant_set.mutants:
+            if options.only in (label := f"{mutant_set.name}: {mutant.name}"):
+                _ = mutant_set.copy  # build it before the threads start
+                jobs[label] = partial(mutant_set.detect, mutant, seeds, options.steps)
     if not jobs:
         parser.error(f"no mutant matches {options.only!r}")
     print(f"built in {time.monotonic() - start_s:.0f} s", flush=True)

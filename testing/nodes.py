@@ -54,7 +54,7 @@ def make_joining_node(nodes: list[Daemon], number: int, *flags: str) -> Daemon:
     place = nodes[0].directory.parent / f"node-{number}"
     place.mkdir()
     node = Daemon(place, nodes[0].certificate)
-    members = ",".join(f"{n}=127.0.0.1:{one.raft_port}" for n, one in enumerate(nodes, 1))
+    members = ",".join(f"{n}=127.0.0.1:{other.raft_port}" for n, other in enumerate(nodes, 1))
     if SHORT_ELECTIONS in nodes[0].flags:
         flags = (SHORT_ELECTIONS, *flags)
     node.flags = (f"--raft.node-id={number}", f"--raft.initial-members={members}", *flags)

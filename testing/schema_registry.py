@@ -68,10 +68,10 @@ class StandInRegistry:
             schemas.append(schema)
         number = schemas.index(schema) + 1
         versions = self._subjects.setdefault(subject, [])
-        if all(one["id"] != number for one in versions):
+        if all(version["id"] != number for version in versions):
             place = {"subject": subject, "version": len(versions) + 1}
             versions.append({**schema, **place, "id": number, "guid": str(UUID(int=number))})
-        return next(one for one in versions if one["id"] == number)
+        return next(version for version in versions if version["id"] == number)
 
     def respond(self, path: list[str], subject: str, body: dict[str, Any] | None) -> Response:
         """Return the status and the content of the response to a request."""
@@ -97,7 +97,7 @@ class StandInRegistry:
         found = [
             name
             for name, versions in self._subjects.items()
-            if any(one["id"] == number for one in versions)
+            if any(version["id"] == number for version in versions)
         ]
         return sorted(found, key=context_of)
 

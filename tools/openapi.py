@@ -417,7 +417,9 @@ def target_rules(compare: Descriptor) -> Iterator[Json]:
 
 def required_in(message: Descriptor) -> list[str]:
     """Return the required fields of a request that have only one name."""
-    return [one.name for one in message.fields if is_required(one) and len(spellings(one)) == 1]
+    return [
+        field.name for field in message.fields if is_required(field) and len(spellings(field)) == 1
+    ]
 
 
 def message_schema(page: Page, message: Descriptor, *, is_response: bool) -> Json:
@@ -563,7 +565,9 @@ def key_operations(manual: str) -> Json:
     meanings["wait"] = "wait up to this long for a version that is not in If-None-Match"
 
     def query(**schemas: Json) -> list[Json]:
-        return [parameter(name, "query", one, meanings[name]) for name, one in schemas.items()]
+        return [
+            parameter(name, "query", schema, meanings[name]) for name, schema in schemas.items()
+        ]
 
     common = shared("table", "key", *CONDITIONS, "grpc-timeout")
     version = headers(("ETag", "Regatta-Revision", READ_REVISION), ("Regatta-Deadline-Ms",))
@@ -680,7 +684,7 @@ def description() -> Json:
         "paths": paths,
         "components": {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
-            "parameters": {one["name"]: one for one in PARAMETERS},
+            "parameters": {described["name"]: described for described in PARAMETERS},
             "responses": responses,
             "schemas": schemas(page),
         },

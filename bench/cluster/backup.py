@@ -32,7 +32,7 @@ def run(word: str, node: Daemon, directory: Path, *flags: str) -> float:
 
 def p99_ms(results: list[Result | None]) -> float:
     """Return the highest p99 latency of the runs."""
-    return max(one.p99_ms for one in results if one is not None)
+    return max(result.p99_ms for result in results if result is not None)
 
 
 def write_beside(node: Daemon, pairs: int, directory: Path) -> None:
@@ -87,7 +87,7 @@ def main() -> None:
             restore_twice(nodes, backup)
             expected = hash_of(node, HASH_S)
             wait_until(
-                lambda: {hash_of(one, HASH_S) for one in nodes} == {expected}, "equal hashes"
+                lambda: {hash_of(other, HASH_S) for other in nodes} == {expected}, "equal hashes"
             )
             print(f"hash of the source node and of all three restored nodes: {expected:016x}")
 

@@ -84,7 +84,8 @@ def main() -> None:
             for subject in subjects.values():
                 subject.grow(key_count)
             rounds = [
-                [one.increment_s() for one in subjects.values()] for _ in range(options.rounds)
+                [subject.increment_s() for subject in subjects.values()]
+                for _ in range(options.rounds)
             ]
             for name, times_s in zip(subjects, zip(*rounds, strict=True), strict=True):
                 print(f"{key_count:9,} keys  increment  {name:6}  {median(times_s):5.2f} s of CPU")

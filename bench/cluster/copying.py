@@ -91,15 +91,15 @@ def main() -> None:
         stop.set()
         for thread in threads:
             thread.join()
-        during = [one for one in results if one is not None]
+        during = [result for result in results if result is not None]
         if before is not None and during:
             count, spent_s = (
-                sum(one.request_count for one in during),
-                sum(one.took_s for one in during),
+                sum(window.request_count for window in during),
+                sum(window.took_s for window in during),
             )
             print(
                 f"writes: p99 {before.p99_ms:.1f} ms before, "
-                f"{max(one.p99_ms for one in during):.1f} ms during; "
+                f"{max(window.p99_ms for window in during):.1f} ms during; "
                 f"{before.request_count / before.took_s:,.0f} per second before, "
                 f"{count / spent_s:,.0f} during"
             )

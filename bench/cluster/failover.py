@@ -68,7 +68,7 @@ def round_s(nodes: list[Daemon], *, gracefully: bool) -> tuple[float, float]:
     others = [node for node in nodes if node is not lost]
     crew = [Writer(node, 8, reads=reads) for node in others for reads in (False, True)]
     stop = threading.Event()
-    threads = [threading.Thread(target=one.run, args=(stop,)) for one in crew]
+    threads = [threading.Thread(target=client.run, args=(stop,)) for client in crew]
     for thread in threads:
         thread.start()
     time.sleep(0.7)
@@ -85,7 +85,7 @@ def round_s(nodes: list[Daemon], *, gracefully: bool) -> tuple[float, float]:
     time.sleep(0.5)
     gaps = []
     for reads in (False, True):
-        ends = sorted(end for one in crew if one._reads is reads for end in one.ends)
+        ends = sorted(end for client in crew if client._reads is reads for end in client.ends)
         around = [end for end in ends if end > begin_s - 0.2]
         gaps.append(max((b - a for a, b in pairwise(around)), default=9.9))
     return gaps[0], gaps[1]

@@ -74,7 +74,7 @@ class Client:
 
 def figures(clients: list[Client]) -> str:
     """Return a summary of the clients' requests."""
-    took = sorted(one for client in clients for one in client.took)
+    took = sorted(took_s for client in clients for took_s in client.took)
     errors = sum((client.errors for client in clients), Counter())
     times = sorted(s for _, s in took)
     pause_s = max(after - before for (before, _), (after, _) in pairwise(took))

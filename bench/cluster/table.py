@@ -92,11 +92,11 @@ class Cluster:
             *(f"{self.scheme}://127.0.0.1:{node.port}", f"--pairs={PAIRS}"),
             *(f"--certificate={node.certificate.certificate_path}", *options),
         ]
-        before_s = sum(one.cpu_time_s() for one in self.nodes)
+        before_s = sum(other.cpu_time_s() for other in self.nodes)
         done = subprocess.run(command, capture_output=True, text=True, timeout=600)
         if done.returncode:
             raise RuntimeError(f"{self.name}: {done.stderr.strip()[-500:]}")
-        used_s = sum(one.cpu_time_s() for one in self.nodes) - before_s
+        used_s = sum(node.cpu_time_s() for node in self.nodes) - before_s
         return Result(**json.loads(done.stdout)), used_s
 
 
@@ -160,8 +160,8 @@ def main() -> None:
         if given.etcd:
             (Path(place) / "etcd").mkdir()
             clusters.append(etcd(Path(place) / "etcd", given.etcd, stack))
-        for one in clusters:
-            one.drive("--fill")
+        for cluster in clusters:
+            cluster.drive("--fill")
         time.sleep(1.0)
         print(
             "| load | shape | at | server | requests/s | mean ms | p99 ms | CPU µs of all nodes "
@@ -172,7 +172,9 @@ def main() -> None:
             where = "leader" if at_leader else "follower"
             if given.only not in f"{name} {shape} {where}":
                 continue
-            found: dict[str, list[tuple[Result, float]]] = {one.name: [] for one in clusters}
+            found: dict[str, list[tuple[Result, float]]] = {
+                cluster.name: [] for cluster in clusters
+            }
             for run in range(given.runs):
                 for one in reversed(clusters) if run % 2 else clusters:
                     wanted = (f"--shape={shape}", f"--seconds={given.seconds}", *options)

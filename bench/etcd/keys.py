@@ -80,7 +80,7 @@ def check_updates(store: Store, family: Family, updates: Any) -> None:
     refusal = store.call(TXN, request, pb.TxnResponse)
     expect("success of an outdated update", refusal.succeeded, False)
     pairs = read_all(store, family)
-    read = [list(one.response_range.kvs) for one in refusal.responses]
+    read = [list(response.response_range.kvs) for response in refusal.responses]
     expect("response to an outdated update", read, [pairs[:1]])
     expect("number of keys", len(pairs), family.pair_count)
     for number, pair in enumerate(pairs):

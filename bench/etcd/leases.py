@@ -80,7 +80,9 @@ def leases(given: Options) -> None:
             renewers.append(Renewer(store, given, ttl_s))
             renewers[-1].take_turn()  # warms up
         rounds = math.ceil((ttl_s + EXPIRY_DELAY_S) / (2 * period_s))
-        measured = measure(stores, [one.take_turn for one in renewers], rounds, warm_up=False)
+        measured = measure(
+            stores, [renewer.take_turn for renewer in renewers], rounds, warm_up=False
+        )
         for renewer in renewers:
             renewer.check()
 

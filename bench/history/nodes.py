@@ -40,7 +40,7 @@ class Node:
 
     def history(self, table: bytes = pairs.TABLE) -> pb.TableHistory:
         """Return the extent and size of the history of *table*."""
-        return next(one for one in self.status().tables if one.name == table.decode())
+        return next(other for other in self.status().tables if other.name == table.decode())
 
     def status(self) -> pb.HistoryStatusResponse:
         """Return the status of all history on the node."""
@@ -66,7 +66,9 @@ class Node:
         self, items: Iterable[tuple[bytes, bytes]], table: bytes = pairs.TABLE, revision: int = 0
     ) -> None:
         """Raise ProgramError unless the table has exactly these keys and values, in this order."""
-        found = ((one.key, one.value) for page in self.pages(table, revision) for one in page.kvs)
+        found = (
+            (pair.key, pair.value) for page in self.pages(table, revision) for pair in page.kvs
+        )
         for item in items:
             if (other := next(found, None)) != item:
                 raise ProgramError(f"expected {item} at revision {revision}, got {other}")

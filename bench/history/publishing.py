@@ -50,8 +50,8 @@ def publish(given: Options) -> None:
 
 def medians(costs: list[Cost]) -> tuple[float, float]:
     """Return the duration, and the CPU time of the command and the node."""
-    cpu_s = statistics.median(one.command_s + one.node_s for one in costs)
-    return statistics.median(one.wall_s for one in costs), cpu_s
+    cpu_s = statistics.median(cost.command_s + cost.node_s for cost in costs)
+    return statistics.median(cost.wall_s for cost in costs), cpu_s
 
 
 def write_files(directory: Path, count: int) -> None:

@@ -38,8 +38,10 @@ class Jobs:
         self._checkout, self._object_count = checkout, given.scaled(OBJECTS)
         self._files = site.directory / "first.jsonl", site.directory / "second.jsonl"
         for path in (path for path in self._files if not path.exists()):
-            write_rows(path, ((key_of(one), random_value(100)) for one in range(self._rows)))
-        objects = ((b"pods/%06d" % one, random_value(2500)) for one in range(self._object_count))
+            write_rows(path, ((key_of(number), random_value(100)) for number in range(self._rows)))
+        objects = (
+            (b"pods/%06d" % index, random_value(2500)) for index in range(self._object_count)
+        )
         self.node.load("objects", objects)
         self.node.store_probed()
 

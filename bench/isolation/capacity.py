@@ -91,7 +91,7 @@ def terms_of(nodes: list[Node]) -> list[list[str]]:
 @contextmanager
 def evicting(nodes: list[Node]) -> Iterator[list[int]]:
     """Evict both LMDB files of all nodes in turn during the block; counts the rounds."""
-    files = [(path / "data.mdb", one.process_id) for one in nodes for path in one.environments()]
+    files = [(path / "data.mdb", node.process_id) for node in nodes for path in node.environments()]
     rounds, stop = [0], threading.Event()
 
     def evict() -> None:

@@ -215,7 +215,9 @@ def write_rows(path: Path, items: Iterable[tuple[bytes, bytes]]) -> None:
 
 def items_of(family: Family, numbers: Iterable[int] = ()) -> Iterable[tuple[bytes, bytes]]:
     """Return the keys and values with these *numbers*, or all of them in key order."""
-    return ((family.key(one), family.value(one)) for one in numbers or range(family.pair_count))
+    return (
+        (family.key(number), family.value(number)) for number in numbers or range(family.pair_count)
+    )
 
 
 def scattered(count: int, first: int = 0, end: int = 0) -> list[int]:

@@ -75,7 +75,7 @@ def kafka(given: Options) -> None:
         for topic in filter(given.selects, decoded.CASES):
             with Site(given) as site:
                 fill(broker, topic, case := decoded.case_of(topic, registry, site.directory), count)
-                flags = [f"--kafka.topic-setting={topic}.{one}" for one in case.settings]
+                flags = [f"--kafka.topic-setting={topic}.{setting}" for setting in case.settings]
                 flags += [f"--kafka.registry-url={registry.url}"]
 
                 def started(checkout: Path | None, topic: str = topic, flags: list = flags) -> Node:

@@ -219,7 +219,7 @@ def fill(
     topics.fill(
         source.address, topic, range(given.records), with_key(case.key), with_key(case.value)
     )
-    settings = [f"--kafka.topic-setting={topic}.{one}" for one in case.settings]
+    settings = [f"--kafka.topic-setting={topic}.{setting}" for setting in case.settings]
     return topic, [f"--kafka.registry-url={registry.url}", *settings]
 
 

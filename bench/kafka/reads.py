@@ -134,7 +134,7 @@ def read_all(
     begin_s = time.monotonic() + 0.01
     sent_count = 0
     deadline_s = begin_s + len(bodies) / rate + WAIT_S_MAX
-    while sent_count < len(bodies) or any(one.waiting_count for one in connections):
+    while sent_count < len(bodies) or any(connection.waiting_count for connection in connections):
         now_s = time.monotonic()
         due_count = min(int((now_s - begin_s) * rate) + 1, len(bodies)) if now_s >= begin_s else 0
         for number in range(sent_count, due_count):
@@ -158,18 +158,20 @@ def measure(given: argparse.Namespace) -> Reads:
     bodies = [body_of(given.table, number) for number in numbers]
     connections = [Connection(given.port, given.certificate) for _ in range(CONNECTION_COUNT)]
     read_all(connections, bodies[: int(given.rate * WARM_UP_S)], given.rate)
-    for one in connections:
-        one.latencies_s.clear()
-        one.found_count = 0
+    for connection in connections:
+        connection.latencies_s.clear()
+        connection.found_count = 0
     before_s, main_before_s = cpu_of(given.process)
     begin_s, end_s = read_all(connections, bodies, given.rate)
     after_s, main_after_s = cpu_of(given.process)
-    if failures := [text for one in connections for text in one.failures]:
+    if failures := [text for connection in connections for text in connection.failures]:
         raise ValueError(f"{len(failures)} reads failed: {failures[0]}")
-    latencies_s = sorted(latency_s for one in connections for latency_s in one.latencies_s)
+    latencies_s = sorted(
+        latency_s for connection in connections for latency_s in connection.latencies_s
+    )
     return Reads(
         read_count=len(latencies_s),
-        found_count=sum(one.found_count for one in connections),
+        found_count=sum(connection.found_count for connection in connections),
         took_s=end_s - begin_s,
         p50_ms=latencies_s[len(latencies_s) // 2] * 1e3,
         p99_ms=latencies_s[len(latencies_s) * 99 // 100] * 1e3,

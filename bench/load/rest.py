@@ -118,7 +118,7 @@ def cpu_us(result: Result) -> float:
 
 def client_share(results: list[Result]) -> float:
     """Return the median share of its core that h2load used."""
-    return median(one.client_cpu_s / one.took_s for one in results)
+    return median(result.client_cpu_s / result.took_s for result in results)
 
 
 def is_client_bound(results: list[Result]) -> bool:
@@ -128,8 +128,8 @@ def is_client_bound(results: list[Result]) -> bool:
 
 def row_line(row: Row, results: list[Result]) -> str:
     """Return a line of the table of measurements."""
-    rates = [rate(one) for one in results]
-    server_share = median((one.server_cpu_s or 0.0) / one.took_s for one in results)
+    rates = [rate(result) for result in results]
+    server_share = median((result.server_cpu_s or 0.0) / result.took_s for result in results)
     return (
         f"{row.cells} | {median(rates):,.0f} | {spread(rates)} | {median(map(cpu_us, results)):.2f}"
         f" | {server_share:.0%} | {client_share(results):.0%}"
@@ -147,7 +147,7 @@ def goal_line(goal: Goal, row: Row, results: Results) -> str:
     ours, theirs = results[row], results[reference]
 
     def ratio(of: Callable[[Result], float]) -> float:
-        return median(of(one) / of(other) for one, other in zip(ours, theirs, strict=True))
+        return median(of(our) / of(other) for our, other in zip(ours, theirs, strict=True))
 
     is_reached = ratio(rate) >= goal.bound if goal.other_server else ratio(cpu_us) <= goal.bound
     verdict = "reached" if is_reached else "MISSED"

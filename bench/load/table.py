@@ -130,8 +130,8 @@ def measure_floor(batch_size: int, given: argparse.Namespace) -> Floor:
 
 def floor_row(work: Work, shape: str, floors: list[Floor]) -> str:
     """Return the floor's row, which follows the servers' rows."""
-    rates = [one.put_count / one.took_s for one in floors]
-    cpu_us = statistics.median(one.cpu_s / one.put_count for one in floors) * 1e6
+    rates = [floor.put_count / floor.took_s for floor in floors]
+    cpu_us = statistics.median(floor.cpu_s / floor.put_count for floor in floors) * 1e6
     return (
         f"| {work.name} | {shape} | floor | {statistics.median(rates):,.0f} | {spread(rates)} "
         f"| | | {cpu_us:.2f} | | | | |"
@@ -151,18 +151,23 @@ def row(work: Work, shape: str, name: str, results: list[Result]) -> str:
         present = [value for value in values if value is not None and not math.isnan(value)]
         return format(statistics.median(present), form) if present else "?"
 
-    rates = [one.request_count / one.took_s for one in results]
-    server_us = [one.server_cpu_s and one.server_cpu_s / one.request_count * 1e6 for one in results]
+    rates = [result.request_count / result.took_s for result in results]
+    server_us = [
+        result.server_cpu_s and result.server_cpu_s / result.request_count * 1e6
+        for result in results
+    ]
     cells = (
         f"{statistics.median(rates):,.0f}",
         spread(rates),
-        f"{median(one.mean_ms for one in results):.2f}",
-        known([one.p99_ms for one in results], ".2f"),
+        f"{median(result.mean_ms for result in results):.2f}",
+        known([result.p99_ms for result in results], ".2f"),
         known(server_us, ".2f"),
-        f"{median(one.client_cpu_s / one.request_count for one in results) * 1e6:.2f}",
-        f"{median(one.response_bytes / one.took_s for one in results) / 1e6:,.0f}",
-        known([one.own_bytes and one.own_bytes / 2**20 for one in results], ".0f"),
-        known([one.resident_bytes and one.resident_bytes / 2**20 for one in results], ".0f"),
+        f"{median(result.client_cpu_s / result.request_count for result in results) * 1e6:.2f}",
+        f"{median(result.response_bytes / result.took_s for result in results) / 1e6:,.0f}",
+        known([result.own_bytes and result.own_bytes / 2**20 for result in results], ".0f"),
+        known(
+            [result.resident_bytes and result.resident_bytes / 2**20 for result in results], ".0f"
+        ),
     )
     return f"{start} | {' | '.join(cells)} |"
 

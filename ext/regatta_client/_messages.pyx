@@ -59,17 +59,17 @@ def encode_gets(bytes table not None, keys, bint linearizable):
 
 
 def encode_writes(bytes table not None, writes):
-    cdef tuple listed = tuple(writes), one
+    cdef tuple listed = tuple(writes), pair
     cdef size_t size = bytes_size(len(table))
     cdef bytes key, value, made
     cdef uint8_t *at
-    for one in listed:
-        key, value = one
+    for pair in listed:
+        key, value = pair
         size += operation_size(write_size(key, value))
     made = PyBytes_FromStringAndSize(NULL, size)
     at = write(<uint8_t *>PyBytes_AS_STRING(made), TABLE, table)
-    for one in listed:
-        key, value = one
+    for pair in listed:
+        key, value = pair
         at = begin_operation(at, OP_DELETE if value is None else OP_PUT, write_size(key, value))
         at = write(at, KEY, key)
         at = number_write(at, DELETE_COUNT, 1) if value is None else write(at, PUT_VALUE, value)

@@ -66,7 +66,11 @@ def cgroup_directories(root: Path, own: Path, controller: str) -> Iterator[Path]
         controllers, _, path = rest.partition(":")
         if not controllers or controller in controllers.split(","):
             folder = (root / (controllers and controller) / path.lstrip("/")).resolve()
-            yield from (one for one in (folder, *folder.parents) if one.is_relative_to(root))
+            yield from (
+                directory
+                for directory in (folder, *folder.parents)
+                if directory.is_relative_to(root)
+            )
 
 
 def numbers_in(path: Path) -> list[int]:

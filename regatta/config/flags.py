@@ -425,8 +425,10 @@ def nearest(name: str, known: Iterable[str], *, cutoff: float = 0.6) -> str | No
     A name with the same letters is preferred, then one with the same last part in another group.
     """
     names = list(known)
-    same = [one for one in names if letters(one) == letters(name)] or [
-        one for one in names if letters(last_part(one)) == letters(last_part(name))
+    same = [candidate for candidate in names if letters(candidate) == letters(name)] or [
+        candidate
+        for candidate in names
+        if letters(last_part(candidate)) == letters(last_part(name))
     ]
     if len(same) == 1:
         return same[0]

@@ -53,7 +53,7 @@ def topic_settings(values: Values) -> tuple[TopicSettings, ...]:
 
 def topic_tables(values: Values) -> list[str]:
     """Return the names of the tables that topics fill."""
-    return [one.table for one in topic_settings(values)]
+    return [setting.table for setting in topic_settings(values)]
 
 
 def given_settings(values: Values) -> dict[str, dict[str, str]]:
@@ -187,9 +187,11 @@ def registry_properties(values: Values, topics: tuple[TopicSettings, ...]) -> di
     if "url" in properties:
         problem = f'{values.place("kafka.registry-property")}: "url" cannot be set'
         raise usage_error(problem, "Use --kafka.registry-url.")
-    for one in topics:
-        if (needy := one.formats & {AVRO, PROTOBUF}) and not urls:
-            problem = f"topic {quoted(one.topic)}: the format {min(needy)} needs a Schema Registry"
+    for topic in topics:
+        if (needy := topic.formats & {AVRO, PROTOBUF}) and not urls:
+            problem = (
+                f"topic {quoted(topic.topic)}: the format {min(needy)} needs a Schema Registry"
+            )
             raise usage_error(f"{values.place(FLAG)}: {problem}", "Set --kafka.registry-url.")
     return {**properties, "url": ",".join(urls)} if urls else {}
 

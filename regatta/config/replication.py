@@ -22,9 +22,9 @@ def replication_settings(values: Values) -> ReplicationSettings:
             raise
         values.warnings.append(f"{error}: this node has no credentials to follow a successor")
         cert = key = token = ""
-    for one in leaders:
-        if token and not one.encrypted and not isinstance(one.where, Path):
-            problem = f"cannot send the token to {one}: the connection is not encrypted"
+    for address in leaders:
+        if token and not address.encrypted and not isinstance(address.where, Path):
+            problem = f"cannot send the token to {address}: the connection is not encrypted"
             raise usage_error(problem, "Use an https:// address for the leader cluster.")
     if not 0 <= values["replication.delay"] <= limits.follower_delay_s_max:
         problem = f"{values.place('replication.delay')} must be between 0 and 168h"
@@ -61,7 +61,7 @@ def patterns(values: Values, flag: str) -> tuple[bytes, ...]:
     if len(found) > limits.follower_patterns_max:
         problem = f"{values.place(flag)} has more than {limits.follower_patterns_max} entries"
         raise usage_error(problem, "Use a pattern such as prices-* for several tables.")
-    if any(len(one) > limits.table_name_bytes_max for one in found):
+    if any(len(name) > limits.table_name_bytes_max for name in found):
         problem = (
             f"{values.place(flag)} has an entry of more than {limits.table_name_bytes_max} bytes"
         )

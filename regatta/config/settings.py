@@ -134,7 +134,7 @@ class KafkaSettings:
     @property
     def tables(self) -> tuple[str, ...]:
         """The tables that the topics fill."""
-        return tuple(one.table for one in self.topic_settings)
+        return tuple(setting.table for setting in self.topic_settings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +164,9 @@ class ReplicaSet:
 
     def ordinal_of(self, address: str) -> int | None:
         """Return the ordinal of the node at *address*, or None if it is not in this set."""
-        return next((at for at, one in enumerate(self.addresses) if str(one) == address), None)
+        return next(
+            (at for at, candidate in enumerate(self.addresses) if str(candidate) == address), None
+        )
 
 
 @dataclass(frozen=True, slots=True)

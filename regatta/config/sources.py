@@ -45,7 +45,7 @@ def overruled(sources: Sequence[Source]) -> Iterator[str]:
             continue
         first, *others = found
         text = whole_text(flag.kind, first)
-        if not flag.kind.repeatable and any(one.strip() != text for one in first.texts):
+        if not flag.kind.repeatable and any(other.strip() != text for other in first.texts):
             yield f"{first.place} is given more than once; only the last value is used"
         for other in others:
             is_of_image = name in set_by_image and other is sources[1].get(name)

@@ -34,7 +34,9 @@ def without_effect(values: Values) -> Iterator[str]:
 def without_others(values: Values) -> Iterator[str]:
     """Yield warnings for settings that depend on a missing setting, or that another replaces."""
     api, admin_port = values["api.address"], values["rest.address"]
-    is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, admin_port))
+    is_encrypted = any(
+        isinstance(address, Endpoint) and address.encrypted for address in (api, admin_port)
+    )
     kafka = [name for name in values if name.startswith("kafka.")]
     etcd = [name for name in values if name.startswith("etcd.")]
     # The other flags take effect once a switchover makes the cluster follow.

@@ -97,7 +97,7 @@ async def run(table: ServedTable, request: ForwardRequest, caller: Caller) -> Fo
                 raise InvalidArgument("request: it names no lease")
             await require_use(space, leases, caller)
             revision, ttls_s = await table.lease.renewer.renew_now(sorted(set(leases)))
-            response = Renewals(ttls_s=[ttls_s[one] for one in leases], revision=revision)
+            response = Renewals(ttls_s=[ttls_s[lease] for lease in leases], revision=revision)
             return ForwardResponse(response=response.SerializeToString())
         case "Txn":
             try:

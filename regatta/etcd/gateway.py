@@ -92,7 +92,9 @@ class GatewayExchange(EtcdExchange):
     async def serve(self) -> None:
         """Find the route, and send its response."""
         path, _, query = text_of(self.call.path).partition("?")
-        route = next((path.removeprefix(one) for one in PREFIXES if path.startswith(one)), "")
+        route = next(
+            (path.removeprefix(prefix) for prefix in PREFIXES if path.startswith(prefix)), ""
+        )
         target = ROUTES.get(route) or (
             route.startswith("auth/") and "/etcdserverpb.Auth/" + route[5:].title().replace("/", "")
         )
@@ -200,7 +202,7 @@ class GatewayExchange(EtcdExchange):
 
     async def _send_long(self, response: LongResponse) -> None:
         head, tail = (
-            printed(RangeResponse.FromString(one)) for one in (response.head, response.tail)
+            printed(RangeResponse.FromString(part)) for part in (response.head, response.tail)
         )
         separator, self._is_in_parts = head[:-1] + b',"kvs":[', True
         self.call.send_head(200, JSON)

@@ -72,7 +72,7 @@ def _fill(message: Message, value: Any, place: str, depth: int) -> None:
 
 @cache
 def _fields_of(descriptor: Descriptor) -> dict[str, Any]:
-    return {name: one for one in descriptor.fields for name in (one.name, one.json_name)}
+    return {name: field for field in descriptor.fields for name in (field.name, field.json_name)}
 
 
 def _scalar(field: Any, value: Any) -> Any:
@@ -124,7 +124,7 @@ def dumped(value: Any) -> bytes:
 
 def _object_of(message: Message) -> dict[str, Any]:
     return {
-        field.name: [_value_of(field, one) for one in value]
+        field.name: [_value_of(field, item) for item in value]
         if field.is_repeated
         else _value_of(field, value)
         for field, value in message.ListFields()

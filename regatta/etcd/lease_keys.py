@@ -20,7 +20,9 @@ async def records_of(
     def read(snapshot: ReadSnapshot) -> tuple[int, LeaseRecords]:
         table = space.state(snapshot)
         found = {lease: read_lease(snapshot, table.table_id, lease) for lease in leases}
-        return table.meta.key_space.changed, {lease: one for lease, one in found.items() if one}
+        return table.meta.key_space.changed, {
+            lease: record for lease, record in found.items() if record
+        }
 
     def read_blocking() -> tuple[int, LeaseRecords]:
         with space.engine.snapshot() as snapshot:

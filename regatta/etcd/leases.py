@@ -118,7 +118,7 @@ class EtcdLease:
 def add_leases(response: LeaseLeasesResponse, page: bytes) -> None:
     """Add the leases whose records are in a page of a scan. Raises ResourceExhausted."""
     records = regatta_pb2.RangeResponse.FromString(page).kvs
-    response.leases.extend(LeaseStatus(ID=leases.lease_of(one.key)) for one in records)
+    response.leases.extend(LeaseStatus(ID=leases.lease_of(record.key)) for record in records)
     if len(response.leases) > limits.etcd_listed_leases_max:
         raise ResourceExhausted(
             f"there are more than {limits.etcd_listed_leases_max:,} leases, which cannot be listed"

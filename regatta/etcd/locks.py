@@ -109,7 +109,7 @@ class KeyQueues:
         request.sort_order, request.limit = RangeRequest.DESCEND, 2
         request.max_create_revision, request.keys_only = own.rev, True
         found = await self.kv.read(request, caller)
-        if sum(one.create_revision == own.rev for one in found.kvs) > 1:
+        if sum(pair.create_revision == own.rev for pair in found.kvs) > 1:
             request.max_create_revision = own.rev - 1
             if (older := await self.kv.read(request, caller)).kvs:
                 return older.header, older.kvs[0].key

@@ -73,8 +73,8 @@ class RenewalStream(Renewal):
         _, ttls_s, header = renewed
         self._duplex.send_encoded(
             [
-                header + LeaseKeepAliveResponse(ID=one, TTL=ttls_s[one]).SerializeToString()
-                for one in self.leases
+                header + LeaseKeepAliveResponse(ID=lease, TTL=ttls_s[lease]).SerializeToString()
+                for lease in self.leases
             ]
         )
         if len(self.leases) == limits.slice_pairs_max or self._duplex.has_ended:
@@ -192,11 +192,15 @@ class LeaseRenewer:
             )
             if (await space.propose(command, None)).number < len(records):
                 revision, left = await self._read(list(records))
-                records = {lease: one for lease, one in records.items() if left.get(lease) == one}
-        ttls_s = [records[one][0] if one in records else 0 for one in leases]
+                records = {
+                    lease: record for lease, record in records.items() if left.get(lease) == record
+                }
+        ttls_s = [records[lease][0] if lease in records else 0 for lease in leases]
         return Renewals(revision=revision, ttls_s=ttls_s)
 
     async def _read(self, leases: list[int]) -> tuple[int, dict[int, tuple[int, int]]]:
         """Return the revision, and the TTL and create revision of each lease that exists."""
         revision, records = await records_of(self._space, leases, self)
-        return revision, {lease: (ttl_of(one[0]), one[2]) for lease, one in records.items()}
+        return revision, {
+            lease: (ttl_of(record[0]), record[2]) for lease, record in records.items()
+        }

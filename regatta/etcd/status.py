@@ -81,14 +81,14 @@ class EtcdStatus:
             async with waiting():
                 await self._space.engine.tables.refresh()
         response = MemberListResponse(header=self._space.header(0))
-        for one in self._members():
-            serves = one.etcd_url and one.etcd_table == self._space.name
+        for member in self._members():
+            serves = member.etcd_url and member.etcd_table == self._space.name
             response.members.add(
-                ID=one.id,
-                name=one.name or f"node-{one.id}",
-                peerURLs=[f"http://{one.address}"] if one.address else [],
-                clientURLs=[one.etcd_url] if serves else [],
-                isLearner=one.role == Member.LEARNER,
+                ID=member.id,
+                name=member.name or f"node-{member.id}",
+                peerURLs=[f"http://{member.address}"] if member.address else [],
+                clientURLs=[member.etcd_url] if serves else [],
+                isLearner=member.role == Member.LEARNER,
             )
         return response
 
@@ -97,8 +97,8 @@ class EtcdStatus:
         members = [Member(id=self.own.id)] if reconciler is None else reconciler.members
         own = Member()
         own.CopyFrom(self.own)  # the catalogue may not have its present URL yet
-        own.role = next((one.role for one in members if one.id == own.id), Member.LEARNER)
-        return [own if one.id == own.id else one for one in members]
+        own.role = next((member.role for member in members if member.id == own.id), Member.LEARNER)
+        return [own if member.id == own.id else member for member in members]
 
     async def status(self, request: StatusRequest, caller: Caller) -> StatusResponse:
         """Return this node's state of the table."""
@@ -125,7 +125,9 @@ class EtcdStatus:
         )
 
     def _is_learner(self) -> bool:
-        return any(one.id == self.own.id and one.role == Member.LEARNER for one in self._members())
+        return any(
+            member.id == self.own.id and member.role == Member.LEARNER for member in self._members()
+        )
 
     async def alarm(self, request: AlarmRequest, caller: Caller) -> AlarmResponse:
         """List this node's alarms, or disarm them. An alarm whose cause persists stays raised."""

@@ -110,7 +110,10 @@ class Transactions:
             local = partial(self._run_here, plan, caller)
             return await self._space.write("Txn", request, TxnResponse, caller, local)
         # As in etcd, a nested transaction is always linearizable.
-        is_flat = all(one.HasField("request_range") for one in (*request.success, *request.failure))
+        is_flat = all(
+            operation.HasField("request_range")
+            for operation in (*request.success, *request.failure)
+        )
         await self._space.catch_up(serializable=plan.is_serializable and is_flat)
         return await self._run_here(plan, caller)
 

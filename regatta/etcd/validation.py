@@ -81,7 +81,9 @@ def _check(request: Request, operations_max: int) -> int:
         if not all(compare.key for compare in request.compare):
             raise InvalidArgument(errors.NO_KEY)
         operations = *request.success, *request.failure
-        return 1 + sum(_check(request_of(one), operations_max - count) for one in operations)
+        return 1 + sum(
+            _check(request_of(operation), operations_max - count) for operation in operations
+        )
     if not request.key:
         raise InvalidArgument(errors.NO_KEY)
     if isinstance(request, PutRequest):
@@ -116,17 +118,19 @@ def _writes_of(branch: Sequence[RequestOp]) -> tuple[set[bytes], list[Interval]]
     """
     requests = [request_of(operation) for operation in branch]
     deletes = [
-        (one.key, one.range_end or one.key + b"\0")
-        for one in requests
-        if isinstance(one, DeleteRangeRequest)
+        (request.key, request.range_end or request.key + b"\0")
+        for request in requests
+        if isinstance(request, DeleteRangeRequest)
     ]
     puts: set[bytes] = set()
-    for one in requests:
-        if isinstance(one, TxnRequest):
-            success, failure = _writes_of(one.success), _writes_of(one.failure)
+    for request in requests:
+        if isinstance(request, TxnRequest):
+            success, failure = _writes_of(request.success), _writes_of(request.failure)
             _add_puts(puts, success[0] | failure[0], deletes)
             deletes += success[1] + failure[1]
-    _add_puts(puts, [one.key for one in requests if isinstance(one, PutRequest)], deletes)
+    _add_puts(
+        puts, [request.key for request in requests if isinstance(request, PutRequest)], deletes
+    )
     return puts, deletes
 
 

@@ -289,7 +289,7 @@ class WatchStream:
 
     def _have_all_started(self, revision: int) -> bool:
         """Return whether there are watchers, and all of them get the events up to *revision*."""
-        started = (one.start <= revision for one in self._watchers.values())
+        started = (watcher.start <= revision for watcher in self._watchers.values())
         return bool(self._watchers) and not self._lost and all(started)
 
     def _notify_later(self) -> None:

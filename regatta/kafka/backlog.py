@@ -38,5 +38,7 @@ class TopicBacklog:
         return not left or now_s - self._progress_s >= stall_s_max
 
     def _left_at(self, positions: Mapping[int, int]) -> dict[int, int]:
-        left = {one: end - positions.get(one, 0) for one, end in self._ends.items()}
+        left = {
+            partition: end - positions.get(partition, 0) for partition, end in self._ends.items()
+        }
         return {partition: count for partition, count in left.items() if count > 0}

@@ -239,7 +239,11 @@ class TopicSearch:
         """Ask the brokers for the missing topics; blocks up to 30 s."""
         client = self._admin.client()
         try:
-            self.missing = [one for one in self.missing if not self._has_partition(client, one)]
+            self.missing = [
+                partition
+                for partition in self.missing
+                if not self._has_partition(client, partition)
+            ]
         except KafkaException as error:
             client.poll(0)  # may report a better reason
             self._problem = self._admin.last_error or error.args[0].str()

@@ -75,9 +75,9 @@ class Consumer:
         Topics without *settings* have the defaults. For *registry* see Decoder.
         """
         ttls_ms = ttls_ms or {}
-        given = {one.topic: one for one in settings}
+        given = {setting.topic: setting for setting in settings}
         settings = [given.get(name) or TopicSettings(name, name) for name in topics]
-        self.tables = {one.topic: one.table.encode() for one in settings}
+        self.tables = {setting.topic: setting.table.encode() for setting in settings}
         self.group_id = str(properties["group.id"])
         self.settings = fetch_settings(properties)
         self._properties = properties
@@ -86,8 +86,8 @@ class Consumer:
         self._thread = threading.Thread(target=self._run, name="regatta-kafka", daemon=True)
         begin_s = clock.monotonic()
         self._topics = {
-            name: Topic(one, CatchUp(begin_s), ttls_ms.get(name, 0))
-            for name, one in zip(topics, settings, strict=True)
+            name: Topic(setting, CatchUp(begin_s), ttls_ms.get(name, 0))
+            for name, setting in zip(topics, settings, strict=True)
         }
         self._subscription = TopicSubscription(engine, self._topics.values())
         warn = PacedWarnings(log).warn
@@ -142,7 +142,7 @@ class Consumer:
 
         The refill continues if this is cancelled.
         """
-        topic = next(one for one in self._topics.values() if one.table == table)
+        topic = next(topic for topic in self._topics.values() if topic.table == table)
         described = await asyncio.to_thread(self._descriptions.get)
         topic_id = described.get(topic.name, Description()).id or topic.id
         refill = await asyncio.to_thread(
@@ -163,7 +163,7 @@ class Consumer:
 
     def problems(self) -> list[TopicProblem]:
         """Return the problems of all topics, for the node's status. Any thread may call this."""
-        return [one for topic in self._topics.values() for one in topic_problems(topic)]
+        return [problem for topic in self._topics.values() for problem in topic_problems(topic)]
 
     @property
     def is_cut_off(self) -> bool:
@@ -257,7 +257,7 @@ class Consumer:
             self._assignment.commit(client)
             decoded = [topic for topic in self._topics.values() if topic.settings.formats]
             with suppress(DataLoss):  # reported when the table is used
-                self._checks.update([(one, self._stored.of(one)) for one in decoded], now_s)
+                self._checks.update([(topic, self._stored.of(topic)) for topic in decoded], now_s)
             self._batcher.propose_positions(self._topics.values())
             self._measure(client, now_s)
             for topic in self._topics.values():
@@ -302,7 +302,11 @@ class Consumer:
         topic.markers_s = description.markers_s
         if description.ends and self._stored.knows_ends:
             # A recreated topic may have fewer partitions than before.
-            stored = [one for one in self._stored.of(topic) if one.partition in description.ends]
+            stored = [
+                position
+                for position in self._stored.of(topic)
+                if position.partition in description.ends
+            ]
             topic.add_marks(description.asked_ms, description.ends, stored)
             if stored and topic.cursors and not table_obstacle(self._engine, topic):
                 self._refills.start_if_incomplete(topic, stored)

@@ -33,7 +33,9 @@ class TopicContents:
         self._new_counts = dict.fromkeys(partitions, 0)  # records that the old table lacks
         self._keys = RecentKeys(keys_bytes_max)
         # By partition, the position after the converted records.
-        self.positions = {one: Position(topic, one, 0, 0, 0, topic_id) for one in partitions}
+        self.positions = {
+            partition: Position(topic, partition, 0, 0, 0, topic_id) for partition in partitions
+        }
         self._before_markers: dict[int, Position] = {}  # the last one that an end has replaced
 
     def add(self, messages: Sequence[Message], now_ms: int = 0) -> list[Command]:
@@ -80,7 +82,10 @@ class TopicContents:
         Markers of transactions have no known leader epoch, without which lost records would go
         unnoticed. So a position stays before the last markers, unless it would move backwards.
         """
-        starts, found = {one.partition: one.next for one in old}, dict(self.positions)
+        starts, found = (
+            {position.partition: position.next for position in old},
+            dict(self.positions),
+        )
         for partition, before in self._before_markers.items():
             if found[partition].leader_epoch < 0 and before.next >= starts.get(partition, 0):
                 found[partition] = before

@@ -83,17 +83,17 @@ class Decoder:
         For *is_inspecting* see TopicDecoders.
         """
         self._is_inspecting = is_inspecting
-        self._topics = {one.topic: one for one in topics if one.formats}
+        self._topics = {topic.topic: topic for topic in topics if topic.formats}
         self._registry = dict(registry)
         self._process: subprocess.Popen[bytes] | None = None
 
     def check(self) -> None:
         """Raise StartError if a library is missing, or the registry's properties are invalid."""
-        for one in self._topics.values():
+        for topic in self._topics.values():
             needed = JSON_MODULES + (REGISTRY_MODULES if self._registry.get("url") else ())
             if missing := [name for name in needed if not is_installed(name)]:
                 raise StartError(
-                    f"topic {one.topic} has a format, but the libraries for decoding are not "
+                    f"topic {topic.topic} has a format, but the libraries for decoding are not "
                     f"installed: {', '.join(missing)}",
                     "Install Regatta with its extra `schemas`: see docs/kafka-formats.md.",
                     usage=True,
@@ -197,7 +197,7 @@ class Decoder:
             os.set_blocking(pipe.fileno(), False)
             with suppress(OSError):  # the default size only takes more system calls
                 fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, pipe_bytes)
-        topics = [tuple(one) for one in self._topics.values()]
+        topics = [tuple(topic) for topic in self._topics.values()]
         return str(self._ask((topics, self._registry, self._is_inspecting)))
 
     def _ask(self, request: Any) -> Any:

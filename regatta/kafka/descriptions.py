@@ -110,7 +110,7 @@ def ask_for_ids(
 ) -> dict[str, Description]:
     """Request descriptions that have only the ids of *topics*, which takes a single request."""
     metadata = metadata_of(admin, topics, timeout_s)
-    return {topic: Description(id_of(one)) for topic, one in metadata.items()}
+    return {topic: Description(id_of(described)) for topic, described in metadata.items()}
 
 
 def metadata_of(
@@ -133,7 +133,9 @@ def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict
             id_of(description), markers_s_of(config), is_compacted=is_compacted
         )
         if description is not None and description.partitions and is_only_compacted(config):
-            topic_partitions = [TopicPartition(topic, one.id) for one in description.partitions]
+            topic_partitions = [
+                TopicPartition(topic, partition.id) for partition in description.partitions
+            ]
             asked_ms = unix_ms()
             ends = ends_of(admin, topic_partitions, timeout_s)
             found[topic] = found[topic]._replace(asked_ms=asked_ms, ends=ends)

@@ -53,7 +53,9 @@ class Gaps:
         That topic may have had its records in other partitions, which may no longer exist.
         """
         is_new = partition not in stored or topic.is_of_another(stored[partition])
-        if is_new and any(one.next and topic.is_of_another(one) for one in stored.values()):
+        if is_new and any(
+            position.next and topic.is_of_another(position) for position in stored.values()
+        ):
             self.note_loss(topic, partition)
 
     def parts(
@@ -63,7 +65,7 @@ class Gaps:
 
         The call itself raises KafkaException or Unavailable.
         """
-        if not self._applies_to(topic) or all(one.error() is not None for one in messages):
+        if not self._applies_to(topic) or all(message.error() is not None for message in messages):
             return iter([messages])
         if (revision := self._foreign_revision(topic)) and has_dropped_records(client, topic.name):
             for cursor in topic.cursors.values():
@@ -79,7 +81,7 @@ class Gaps:
             return 0
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(topic.table)
-            if table is None or any(one.next for one in snapshot.positions(table.group)):
+            if table is None or any(position.next for position in snapshot.positions(table.group)):
                 return 0
         return table.local_revision if table.key_count else 0
 
@@ -154,11 +156,14 @@ def split(
 def has_dropped_records(client: Client, topic: str) -> bool:
     """Return whether any partition lacks its first record. Raises KafkaException or Unavailable."""
     # A single request per broker, since each one waits for the client's pending fetch.
-    places = [TopicPartition(topic, one, OFFSET_BEGINNING) for one in partitions_in(client, topic)]
+    places = [
+        TopicPartition(topic, partition, OFFSET_BEGINNING)
+        for partition in partitions_in(client, topic)
+    ]
     found = client.offsets_for_times(places, watermark_timeout_s)
-    if error := next((one.error for one in found if one.error), None):
+    if error := next((place.error for place in found if place.error), None):
         raise KafkaException(error)
-    return any(one.offset for one in found)
+    return any(place.offset for place in found)
 
 
 def record_count(properties: Mapping[str, Any], end: Position, stopping: threading.Event) -> int:

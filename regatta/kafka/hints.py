@@ -15,21 +15,23 @@ GLUE_HEADS, glue_frame_bytes = (b"\3\0", b"\3\5"), 18  # plain and compressed
 
 def first_value(messages: Iterable[Message], topic: str) -> Message | None:
     """Return the first record of *topic* that has a value."""
-    records = (one for one in messages if one.topic() == topic and one.error() is None)
-    return next((one for one in records if one.value()), None)
+    records = (
+        message for message in messages if message.topic() == topic and message.error() is None
+    )
+    return next((record for record in records if record.value()), None)
 
 
 def foreign_framing(record: Message) -> str:
     """Return the remedy if a record seems to have another framing than Confluent's, or ""."""
     parts = record.key() or b"", record.value() or b""
-    has_long_id = any(one.startswith(bytes(5)) and any(one[5:9]) and one[9:] for one in parts)
+    has_long_id = any(part.startswith(bytes(5)) and any(part[5:9]) and part[9:] for part in parts)
     if has_long_id or APICURIO_HEADERS & dict(record.headers() or ()).keys():
         return (
             "It seems to be in Apicurio's framing: set apicurio.registry.as-confluent=true, "
             "apicurio.registry.headers.enabled=false and apicurio.registry.use-id=contentId in "
             "the producer"
         )
-    if any(one.startswith(GLUE_HEADS) and len(one) > glue_frame_bytes for one in parts):
+    if any(part.startswith(GLUE_HEADS) and len(part) > glue_frame_bytes for part in parts):
         return "It seems to be in the framing of AWS Glue: use a serializer for Confluent's framing"
     return ""
 

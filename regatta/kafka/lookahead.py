@@ -99,7 +99,9 @@ class Lookahead(TopicScan):
             if self._found.truncate is not None:
                 self._truncating = self._found._replace(deletes={})
             self._is_taken.set()
-        deletes = {place: one for place, one in deletes.items() if one >= positions[place[0]]}
+        deletes = {
+            place: delete for place, delete in deletes.items() if delete >= positions[place[0]]
+        }
         for (partition, key), offset in deletes.items():
             if key in self._nearest[partition].keys:
                 self._taken[partition, key] = offset
@@ -119,8 +121,10 @@ class Lookahead(TopicScan):
         """Return the partitions and offsets of the decoded records that must not be applied."""
         if not (self.frees_quota and self._taken):
             return set()
-        records = [one for one in messages if one.error() is None]
-        return {place_of(one) for one in records if self.is_deleted_later(one, one.key())}
+        records = [message for message in messages if message.error() is None]
+        return {
+            place_of(record) for record in records if self.is_deleted_later(record, record.key())
+        }
 
     def serves(self, topic: Topic) -> bool:
         """Return whether the topic still has the partitions and offsets at which it began."""
@@ -132,9 +136,13 @@ class Lookahead(TopicScan):
         """Return whether it is no longer needed, or a new one must take its place."""
         applied = topic.applied
         if topic.obstacle:
-            is_covered = all(self._nearest[one].covers(applied[one]) for one in applied)
+            is_covered = all(
+                self._nearest[partition].covers(applied[partition]) for partition in applied
+            )
             return self.is_over or not is_covered
-        is_passed = all(applied[one] > offset for one, offset in self._last_offsets.items())
+        is_passed = all(
+            applied[partition] > offset for partition, offset in self._last_offsets.items()
+        )
         return is_passed and now_s >= self.needed_s + idle_s_max
 
     def inspect(self, messages: list[Message]) -> bool:
@@ -144,7 +152,7 @@ class Lookahead(TopicScan):
                 self._behind.add(place_of(message)[0])
             else:
                 self._behind.discard(place_of(message)[0])
-        for part in self.parts([one for one in messages if one.error() is None]):
+        for part in self.parts([message for message in messages if message.error() is None]):
             self._source_table = merged_tables(self._source_table, part.source_table)
             for record in part.messages:
                 self._collect(record)
@@ -217,7 +225,7 @@ class Lookaheads:
 
     def cancel(self, name: str) -> None:
         """End the look-ahead of a topic, if it has one."""
-        self._cancelled = [one for one in self._cancelled if not one.is_over]
+        self._cancelled = [scan for scan in self._cancelled if not scan.is_over]
         if lookahead := self.running.pop(name, None):
             lookahead.cancel()
             self._cancelled.append(lookahead)

@@ -26,9 +26,9 @@ class OldTable:
         self._identity = table and (table.group, table.incarnation)
         # By partition, the offset below which the table has applied all records of this topic.
         self.positions = {
-            one.partition: one.next
-            for one in stored
-            if one.topic == topic and (one.topic_id in (b"", topic_id) or not topic_id)
+            position.partition: position.next
+            for position in stored
+            if position.topic == topic and (position.topic_id in (b"", topic_id) or not topic_id)
         }
 
     def pairs(self, keys: Iterable[bytes]) -> dict[bytes, KeyValue]:

@@ -99,20 +99,28 @@ class Ordering:
             self._blocked_s = 0.0
             self._resume_drained()
             yield chunk
-        if drained := [one for one in self._end_events if not self._merge.size_of(one)]:
+        if drained := [event for event in self._end_events if not self._merge.size_of(event)]:
             yield [self._end_events.pop(partition) for partition in drained]
 
     def _resume_drained(self) -> None:
-        if drained := {one for one in self._paused if self._merge.size_of(one) <= self._share / 4}:
-            self._client.resume([self._places[one] for one in drained])
+        if drained := {
+            partition
+            for partition in self._paused
+            if self._merge.size_of(partition) <= self._share / 4
+        }:
+            self._client.resume([self._places[partition] for partition in drained])
             self._paused -= drained
 
     def _pause_full(self) -> None:
         # Pausing discards what the client has prefetched, so it is the last resort.
         if self._merge.size > self._size_max:
             flowing = self._places.keys() - self._paused
-            if full := {one for one in flowing if self._merge.size_of(one) > self._share / 2}:
-                self._client.pause([self._places[one] for one in full])
+            if full := {
+                partition
+                for partition in flowing
+                if self._merge.size_of(partition) > self._share / 2
+            }:
+                self._client.pause([self._places[partition] for partition in full])
                 self._paused |= full
 
     def overdue(self, now_s: float, wait_s_max: float) -> list[int]:

@@ -32,9 +32,10 @@ class DecodingCheck(TopicScan):
     def __init__(
         self, access: ClientProperties, settings: TopicSettings, positions: Sequence[Position]
     ) -> None:
-        super().__init__(access, settings, {one.partition: 0 for one in positions})
+        super().__init__(access, settings, {position.partition: 0 for position in positions})
         self._positions = positions
-        self._unread = {one.partition: one.next for one in positions}  # ends, by partition
+        # ends, by partition.
+        self._unread = {position.partition: position.next for position in positions}
         self._later: list[Message] = []  # some records that the table has not applied
         self._corrections: set[str] = set()
         self._source_table = self._decoded_count = self._skipped_count = 0
@@ -74,7 +75,7 @@ class DecodingCheck(TopicScan):
     def _conclude(self) -> None:
         # It is unknown whether the topic has dropped the others, or whether they are valid.
         if self._decoded_count and self._skipped_count < sum(
-            one.skipped for one in self._positions
+            position.skipped for position in self._positions
         ):
             self._corrections.add("records that were skipped, and may be valid")
         if not self._decoded_count + self._skipped_count:
@@ -100,17 +101,19 @@ class DecodingChecks:
     def update(self, stored: Iterable[tuple[Topic, Sequence[Position]]], now_s: float) -> None:
         """Give topics the verdicts that their *stored* positions lack, or start a check."""
         for topic, positions in stored:
-            is_outdated = any(one.decoding == Command.Source.OUTDATED for one in positions)
+            is_outdated = any(
+                position.decoding == Command.Source.OUTDATED for position in positions
+            )
             if is_outdated and not topic.is_outdated:
                 log.warning("topic %s: %s", topic.name, refill_advice(topic.settings))
             topic.is_outdated = is_outdated
             unchecked = {
-                one.partition: one
-                for one in positions
-                if is_unchecked(one) and one.partition in topic.cursors
+                position.partition: position
+                for position in positions
+                if is_unchecked(position) and position.partition in topic.cursors
             }
             self._take_verdict(topic, now_s)
-            topic.verdicts = {one: topic.verdicts[one] for one in topic.verdicts.keys() & unchecked}
+            topic.verdicts = {key: topic.verdicts[key] for key in topic.verdicts.keys() & unchecked}
             self._start(topic, unchecked, now_s)
 
     def stop(self) -> None:
@@ -129,7 +132,9 @@ class DecodingChecks:
             self._retry_at_s[topic.name] = now_s + retry_s
 
     def _start(self, topic: Topic, unchecked: Mapping[int, Position], now_s: float) -> None:
-        positions = [one for partition, one in unchecked.items() if partition not in topic.verdicts]
+        positions = [
+            position for partition, position in unchecked.items() if partition not in topic.verdicts
+        ]
         is_due = now_s >= self._retry_at_s.get(topic.name, 0.0)
         if self._running or not (positions and is_due) or topic.has_other_settings(positions):
             return

@@ -62,7 +62,9 @@ def ends_of(client: Client, topic: Topic) -> dict[int, int]:
     metadata = client.list_topics(topic.name, watermark_timeout_s).topics[topic.name]
     if metadata.partitions.keys() <= topic.cursors.keys():
         return {}
-    places = [TopicPartition(topic.name, one, OFFSET_END) for one in metadata.partitions]
+    places = [
+        TopicPartition(topic.name, partition, OFFSET_END) for partition in metadata.partitions
+    ]
     found = client.offsets_for_times(places, watermark_timeout_s)
     return {place.partition: place.offset for place in found}
 

@@ -32,5 +32,5 @@ def patient_parts(
         obstacle = obstacle_at(part)
         if stopping.wait(obstacle.retry_s) or clock.monotonic() > deadline_s:
             raise Unavailable(f"gave up {obstacle.text}")
-        index = next(index for index, one in enumerate(messages) if one is part.end)
+        index = next(index for index, message in enumerate(messages) if message is part.end)
         parts = decoder.parts(topic, messages[index:], previous)

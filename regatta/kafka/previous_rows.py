@@ -43,10 +43,10 @@ def stored_rows(engine: Engine, topic: Topic, wanted: Mapping[bytes, Message]) -
         table = snapshot.find(topic.table)
         if table is None:
             return dict.fromkeys(wanted)
-        stored = {one.partition: one for one in snapshot.positions(table.group)}
-        losses = {partition: one.loss_revision for partition, one in stored.items()}
-        for partition, one in topic.cursors.items():
-            losses[partition] = max(losses.get(partition, 0), one.loss_revision)
+        stored = {position.partition: position for position in snapshot.positions(table.group)}
+        losses = {partition: position.loss_revision for partition, position in stored.items()}
+        for partition, place in topic.cursors.items():
+            losses[partition] = max(losses.get(partition, 0), place.loss_revision)
 
         def read(key: bytes) -> bytes | None:
             partition, offset = place_of(wanted[key])

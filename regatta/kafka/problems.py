@@ -19,7 +19,7 @@ def notices(topics: Sequence[Topic]) -> Iterator[str]:
         tables = "1 table needs" if count == 1 else f"{count} tables need"
         yield f"{tables} a refill, since the decoding was corrected: see the log"
     obstacles = [topic.obstacle for topic in topics]
-    for cause, count in Counter(one.cause for one in obstacles if one).items():
+    for cause, count in Counter(obstacle.cause for obstacle in obstacles if obstacle).items():
         subject = "1 topic is" if count == 1 else f"{count} topics are"
         yield f"{subject} {STATES[cause]}: see the log"
 

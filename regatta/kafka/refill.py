@@ -116,7 +116,7 @@ class Refill:
         self.result: Future[Refilled] = Future()  # or a RegattaError
         self.result.set_running_or_notify_cancel()
         self._incomplete_ms_max, self._ttl_ms = incomplete_ms_max, ttl_ms
-        self._partitions = [one.partition for one in positions]
+        self._partitions = [position.partition for position in positions]
         old_table = (
             None if distrusts_table else OldTable(engine, self._topic, topic_id, self._table)
         )
@@ -125,12 +125,12 @@ class Refill:
         self._contents = TopicContents(self._topic, self._partitions, topic_id, ttl_ms, old_table)
         ttls = stored_ttls(engine, self._settings, ttl_ms)
         self._stored_ttls_ms = {
-            one: ttls.after_records(one) if old_table else ttls.configured
-            for one in self._partitions
+            partition: ttls.after_records(partition) if old_table else ttls.configured
+            for partition in self._partitions
         }
         # Of the rows in the new table. Those that come from the old one keep their source.
         kept = engine.positions(self._table) if old_table else []
-        self._source_table = reduce(merged_tables, (one.source_table for one in kept), 0)
+        self._source_table = reduce(merged_tables, (position.source_table for position in kept), 0)
         self._is_guarded, self._may_be_compacted = is_guarded, is_compacted
         self._has_used_rows = False  # placeholders were replaced from the new table
         can_move = len(positions) > 1 and self._settings.has_placeholders
@@ -197,7 +197,10 @@ class Refill:
             logger=log.getChild("client"),
             stats_cb=lambda text: statistics.update(json.loads(text)),
         )
-        places = [TopicPartition(self._topic, one, OFFSET_BEGINNING) for one in self._partitions]
+        places = [
+            TopicPartition(self._topic, partition, OFFSET_BEGINNING)
+            for partition in self._partitions
+        ]
         try:
             client.assign(places)
             ends = {partition: self._end(client, partition) for partition in self._partitions}
@@ -225,7 +228,9 @@ class Refill:
                 if self._may_be_compacted and self._has_used_rows:
                     self._check_compaction()
                 previous_count = self._key_count()
-                skipped_count = sum(one.skipped for one in self._contents.positions.values())
+                skipped_count = sum(
+                    position.skipped for position in self._contents.positions.values()
+                )
                 if self._is_guarded and skipped_count:
                     key_count = self._run_on_loop(incoming.stored()).key_count
                     check_loss(Refilled(previous_count, key_count, skipped_count))
@@ -253,7 +258,7 @@ class Refill:
 
     def _finish(self) -> None:
         took_s = (unix_ms() - self._begun_ms) / 1000
-        count = sum(one.applied for one in self._contents.positions.values())
+        count = sum(position.applied for position in self._contents.positions.values())
         log.info(
             "topic %s: the table was refilled: %s records in %s",
             *(self._topic, f"{count:,}", duration(took_s)),
@@ -338,10 +343,12 @@ class Refill:
         Compaction has then removed the row's own record too, after it was read.
         """
         self._may_be_compacted = False  # what is read after this check is too new
-        for one in self._contents.positions.values():
-            if not self._contents.has_gaps(one.partition):
+        for position in self._contents.positions.values():
+            if not self._contents.has_gaps(position.partition):
                 continue
-            if one.applied + one.skipped != record_count(self._properties, one, self._stopping):
+            if position.applied + position.skipped != record_count(
+                self._properties, position, self._stopping
+            ):
                 raise Aborted(
                     "the brokers compacted the topic during the refill, which may have missed the "
                     "value of a placeholder, so nothing was changed: try again, if necessary with "
@@ -367,7 +374,7 @@ class Refill:
         staged = self._run_on_loop(self._incoming.stored())
         with self._engine.snapshot() as snapshot:
             old, applied = self._old_state(snapshot)
-            losses = {partition: one.loss_revision for partition, one in applied.items()}
+            losses = {partition: position.loss_revision for partition, position in applied.items()}
             moved = self._moved_keys.places if self._moved_keys else set()
 
             def read(key: bytes) -> bytes | None:
@@ -396,10 +403,10 @@ class Refill:
         old = snapshot.find(self._table)
         stored = snapshot.positions(old.group) if old else []
         return old, {
-            one.partition: one
-            for one in stored
-            if one.settings == self._fingerprint
-            and one.topic_id in (b"", self._topic_id or one.topic_id)
+            position.partition: position
+            for position in stored
+            if position.settings == self._fingerprint
+            and position.topic_id in (b"", self._topic_id or position.topic_id)
         }
 
     def _is_ready(self, ends: Mapping[int, int]) -> bool:
@@ -413,13 +420,17 @@ class Refill:
             return False
         stored = self._engine.positions(self._table)
         old = [] if self._replaces_settings(stored) else stored
-        behind = [one.next - new[one.partition].next for one in old if one.partition in new]
+        behind = [
+            position.next - new[position.partition].next
+            for position in old
+            if position.partition in new
+        ]
         self._near_miss_count += 0 < max(behind, default=0) <= records_max
         return max(behind, default=0) <= (records_max if self._may_go_back else 0)
 
     def _replaces_settings(self, old: Sequence[Position]) -> bool:
         """Return whether the old table has other settings, so that its positions don't matter."""
-        return any(one.next and one.settings != self._fingerprint for one in old)
+        return any(position.next and position.settings != self._fingerprint for position in old)
 
     @property
     def _may_go_back(self) -> bool:
@@ -450,19 +461,19 @@ class Refill:
         # Values of the old table may be among those that the brokers have lost in the meantime.
         has_lost = self._trusts_table and needs_refill(old)
         positions = [
-            one._replace(
+            position._replace(
                 complete_ms=complete_ms,
                 needs_refill=has_lost,
-                ttl_ms=self._stored_ttls_ms[one.partition],
+                ttl_ms=self._stored_ttls_ms[position.partition],
                 settings=self._fingerprint,
             )
-            for one in new
+            for position in new
         ]
         if self._settings.formats and self._engine.peers.all_have(CHECKED_TOPICS):
             decoding = Command.Source.CURRENT
             positions = [
-                one._replace(decoding=decoding, source_table=self._source_table)
-                for one in positions
+                position._replace(decoding=decoding, source_table=self._source_table)
+                for position in positions
             ]
         is_conditional = not (self._may_go_back or replaces_settings)
         fields = Command(positions=sources_of(positions, is_conditional=is_conditional))
@@ -483,7 +494,7 @@ class Refill:
 
 def needs_refill(stored: Sequence[Position]) -> bool:
     """Return whether a table has applied records that the brokers have lost."""
-    return any(one.needs_refill for one in stored)
+    return any(position.needs_refill for position in stored)
 
 
 def check_loss(outcome: Refilled) -> None:

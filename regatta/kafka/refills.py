@@ -82,7 +82,9 @@ class Refills:
             reason = "the brokers lost records that the table has applied"
             if topic.obstacle and not topic.lacks_space:  # the lost records may fill the quota
                 return
-        elif is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
+        elif is_first and any(
+            topic.has_missed(position.complete_ms, now_ms) for position in stored
+        ):
             reason = "the table lagged for longer than the topic retains tombstones"
             if topic.obstacle:  # a quota would otherwise only delay the topic's records
                 return
@@ -105,7 +107,9 @@ class Refills:
             DECODED_TOPICS if topic.fingerprint else TOPIC_ENDS,
             "a refill needs a newer version: upgrade all nodes first",
         )
-        positions = [Position(topic.name, one, 0, 0, 0, b"") for one in self._partitions(topic)]
+        positions = [
+            Position(topic.name, partition, 0, 0, 0, b"") for partition in self._partitions(topic)
+        ]
         with self._lock:
             last = self._started.get(topic.name)
             if self._is_stopped:
@@ -150,7 +154,7 @@ class Refills:
     ) -> Refill:
         log.warning("topic %s: refilling its table alongside the old one: %s", topic.name, reason)
         topic.refill_count += 1
-        is_outdated = any(one.decoding == Command.Source.OUTDATED for one in positions)
+        is_outdated = any(position.decoding == Command.Source.OUTDATED for position in positions)
         has_lost = topic.has_lost or needs_refill(positions)
         refill = Refill(
             *(self._engine, self._loop, self._properties, positions, topic_id),

@@ -128,7 +128,7 @@ class Topic:
 
     def has_other_settings(self, stored: Iterable[Position]) -> bool:
         """Return whether a table with these positions was filled with other settings."""
-        return any(one.next and one.settings != self.fingerprint for one in stored)
+        return any(position.next and position.settings != self.fingerprint for position in stored)
 
     def drop_partitions(self) -> None:
         """Remove all partitions, since other nodes may have them now."""
@@ -180,7 +180,11 @@ class Topic:
 
     def starts(self, stored: Iterable[Position]) -> dict[int, int]:
         """Return the offsets at which reading would continue, by partition."""
-        return {one.partition: one.next for one in stored if not self.is_of_another(one)}
+        return {
+            position.partition: position.next
+            for position in stored
+            if not self.is_of_another(position)
+        }
 
     def note_stored(self, stored: Iterable[Position]) -> None:
         """Expect a backlog if the stored positions moved backwards."""
@@ -262,10 +266,10 @@ class Topic:
 
         *stored* has the completeness times of a table that was refilled meanwhile.
         """
-        for one in stored:
-            if one.partition in self.cursors:
-                cursor = self.cursors[one.partition]
-                cursor.complete_ms = max(cursor.complete_ms, one.complete_ms)
+        for position in stored:
+            if position.partition in self.cursors:
+                cursor = self.cursors[position.partition]
+                cursor.complete_ms = max(cursor.complete_ms, position.complete_ms)
         for partition in self.cursors.keys() & ends.keys():
             self.marks.setdefault(partition, (asked_ms, ends[partition]))
 

@@ -31,7 +31,7 @@ def truncate_obstacle(
     """
     partition, offset = place_of(record)
     place = f"partition {partition}, offset {offset}, which is a truncate"
-    tables = reduce(merged_tables, (one.source_table for one in stored), source_table)
+    tables = reduce(merged_tables, (position.source_table for position in stored), source_table)
     if partition_count > 1:
         text = (
             f"stopped at {place}: the topic has several partitions, so it is unknown which of "
@@ -46,7 +46,9 @@ def truncate_obstacle(
             "which keys belong to the truncated one. Delete all keys with the topic's setting "
             f"on-truncate=all, {SKIP}. If the topic now has only one, refill the table"
         )
-    elif source_table and any(is_unchecked(one) for one in stored if one.partition == partition):
+    elif source_table and any(
+        is_unchecked(position) for position in stored if position.partition == partition
+    ):
         if not can_check:
             text = f"waiting at {place}, until all nodes are upgraded"
             return TopicBlocker(TRUNCATE, text, partition, offset, is_planned=True)

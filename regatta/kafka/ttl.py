@@ -28,10 +28,10 @@ class StoredTtls:
             assumed = self.configured
         else:
             assumed = (ttl_ms or SEVERAL) if has_expiries else NO_TTL
-        filled = [one for one in positions if one.applied]
-        self._stored = {one.partition: one.ttl_ms or assumed for one in filled}
-        self._mixed = {one.partition for one in filled if one.ttl_ms == SEVERAL}
-        known = {one.ttl_ms for one in filled} - {UNKNOWN}
+        filled = [position for position in positions if position.applied]
+        self._stored = {position.partition: position.ttl_ms or assumed for position in filled}
+        self._mixed = {position.partition for position in filled if position.ttl_ms == SEVERAL}
+        known = {position.ttl_ms for position in filled} - {UNKNOWN}
         self.differs = bool((known or set(self._stored.values())) - {self.configured})
 
     def after_records(self, partition: int) -> int:
@@ -53,7 +53,11 @@ def stored_ttls(engine: Engine, settings: TopicSettings, ttl_ms: int) -> StoredT
         table = snapshot.find(settings.table.encode())
         if table is None:
             return StoredTtls([], ttl_ms, has_expiries=None)
-        positions = [one for one in snapshot.positions(table.group) if one.topic == settings.topic]
+        positions = [
+            position
+            for position in snapshot.positions(table.group)
+            if position.topic == settings.topic
+        ]
         has_expiries = bool(due_keys(snapshot, table.table_id, latest_ms, 1, 1))
     return StoredTtls(positions, ttl_ms, has_expiries=has_expiries if table.key_count else None)
 

@@ -377,7 +377,9 @@ def follower_options(settings: Settings, engine: Engine, own: Member) -> Followe
 
     def own_addresses() -> list[str]:
         members = engine.peers.reconciler.members if engine.peers.reconciler else ()
-        others = [one.client_url for one in members if one.client_url and one.id != own.id]
+        others = [
+            member.client_url for member in members if member.client_url and member.id != own.id
+        ]
         return [own.client_url, *others]
 
     following = settings.replication

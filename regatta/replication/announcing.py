@@ -50,7 +50,9 @@ class Announcer:
     def has_twin(self) -> bool:
         """Whether such a cluster has the origin of this leader: it has forgotten a hand-over."""
         role = self._roles.role
-        return role.leads and any(one.origin == role.identity for one in self._writers.values())
+        return role.leads and any(
+            writer.origin == role.identity for writer in self._writers.values()
+        )
 
     def _targets(self) -> tuple[str, ...]:
         return announcement_targets(self._roles.role, self._roles.leaders)

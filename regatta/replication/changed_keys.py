@@ -46,7 +46,7 @@ async def changed_since(
 
     Raises OutOfRange if they are no longer known, or were compacted.
     """
-    swaps = (one for one in swaps_of(snapshot, table) if 0 < position.revision < one.revision)
+    swaps = (swap for swap in swaps_of(snapshot, table) if 0 < position.revision < swap.revision)
     spans = [span for swap in swaps for span in swap.changed]
     floor = snapshot.compacted_revision(table.group)
     while spans:
@@ -66,7 +66,9 @@ async def changed_since(
 
 def spans_in(responses: list[bytes], floor: int) -> set[Span]:
     """Return the keys in WatchResponses. Raises OutOfRange for a change up to revision *floor*."""
-    changes = [change for one in responses for change in WatchResponse.FromString(one).changes]
+    changes = [
+        change for response in responses for change in WatchResponse.FromString(response).changes
+    ]
     if changes and (changes[0].revision or changes[0].put.mod_revision) <= floor:
         raise OutOfRange("the changes have been compacted")
-    return {Span.of(one.deleted or one.put.key, one.range_end) for one in changes}
+    return {Span.of(other.deleted or other.put.key, other.range_end) for other in changes}

@@ -95,7 +95,7 @@ class TableSender:
         while cursor.index < table.applied_index and len(entries) < limits.follower_chunk_bytes:
             index = cursor.index
             batches = cursor.read(snapshot, table, table.applied_index)
-            entries += b"".join(one.entries for one in batches)
+            entries += b"".join(batch.entries for batch in batches)
             await asyncio.sleep(log_wait_s if cursor.index == index else 0)
         # Finding the checksum reads a log entry, which may be large.
         if self._sent.revision != cursor.revision or not self._sent.checksum:

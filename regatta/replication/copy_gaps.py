@@ -46,7 +46,7 @@ def unchanged_until(timeline: Timeline, revision: int) -> tuple[int, int]:
         return change_before(timeline.snapshot, table.table_id, last + 1)
 
     later = range(revision + 1, table.era.changed + 1)
-    place = bisect_right(later, revision, key=lambda one: change_up_to(one)[0])
+    place = bisect_right(later, revision, key=lambda candidate: change_up_to(candidate)[0])
     if place < len(later):
         changed, changed_ms = change_up_to(later[place])
         return changed - 1, changed_ms - 1

@@ -163,7 +163,11 @@ async def rewind_lossless_tables(engine: Engine, follower: Follower) -> None:
     checks: dict[FollowedTable, Check] = {}
     while True:
         await follower.connected.wait()
-        checks = {one: checks.get(one, Check()) for one in follower.lagging if one.is_stopped}
+        checks = {
+            followed: checks.get(followed, Check())
+            for followed in follower.lagging
+            if followed.is_stopped
+        }
         for table, check in checks.items():
             replica, upstream = engine.tables.intact.get(table.name), table.upstream
             state = upstream, table.leader_options, follower.version

@@ -98,7 +98,9 @@ class Follower:
     def followed_origin(self) -> bytes:
         """Return the ID of the cluster that the followed tables come from; empty without tables."""
         tables = self.tables.values()
-        return newest_origin(one.origin()[0] if one.has_changed else one.upstream for one in tables)
+        return newest_origin(
+            table.origin()[0] if table.has_changed else table.upstream for table in tables
+        )
 
     def known_origin(self) -> bytes:
         """Return the ID of the cluster to follow, by the role and the tables; empty if unknown."""
@@ -214,14 +216,14 @@ class Follower:
     @property
     def as_of_s(self) -> float:
         """The oldest `as_of` time among the tables that should not lag."""
-        tables = [one for one in self.lagging if one.availability is Availability.OFFERED]
-        plain = (one for one in tables if not one.delay_s and one.above == Shortfall())
+        tables = [table for table in self.lagging if table.availability is Availability.OFFERED]
+        plain = (other for other in tables if not other.delay_s and other.above == Shortfall())
         return min(map(self.as_of, plain), default=self.heard_s)
 
     @property
     def lagging_names(self) -> set[bytes]:
         """The tables whose `shortfall` may have changed with the last heartbeat."""
-        return {one.name for one in self.lagging}
+        return {table.name for table in self.lagging}
 
     def shortfall(self, name: bytes) -> Shortfall:
         """Return what the followers of this node must know about a table."""
@@ -246,7 +248,7 @@ class Follower:
         """The leader's tables that this cluster has yet to create."""
         tables = self._engine.tables
         names = self.tables.keys() - tables.intact.keys() - tables.damaged.keys()
-        return {one for one in names if not self.is_gone(one)}
+        return {name for name in names if not self.is_gone(name)}
 
     def find_unlisted(self) -> list[bytes]:
         """Return the followed tables that this node has not heard of, and that the leader lacks.
@@ -306,7 +308,7 @@ class Follower:
             return ""
         if not self.path:
             return f"no table has been received from the leader: {self.problem}"
-        count = sum(one.availability is Availability.AWAITED for one in self.lagging.copy())
+        count = sum(table.availability is Availability.AWAITED for table in self.lagging.copy())
         self._is_complete = count == 0
         return f"tables still to be copied from the leader: {count}" if count else ""
 

@@ -109,7 +109,7 @@ class HandOvers:
         for address in request.addresses:
             problem = await self._probe(address, request.cluster)
             if not problem:
-                return sorted(request.addresses, key=lambda one: one != address)
+                return sorted(request.addresses, key=lambda candidate: candidate != address)
         raise FailedPrecondition(
             f"{UNCHANGED}: cluster {self._follower.name} could not follow its successor: "
             f"{problem}. Check its --replication.* credentials, and the successor's "
@@ -177,7 +177,7 @@ def check_addresses(addresses: Sequence[str]) -> None:
     """Raise InvalidArgument for too many addresses, or for one that is too long."""
     if len(addresses) > limits.successor_addresses_max:
         raise InvalidArgument(f"addresses: at most {limits.successor_addresses_max} are allowed")
-    if any(len(one) > limits.address_characters_max for one in addresses):
+    if any(len(candidate) > limits.address_characters_max for candidate in addresses):
         raise InvalidArgument(
             f"addresses: each may have {limits.address_characters_max} characters"
         )

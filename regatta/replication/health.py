@@ -31,25 +31,27 @@ class FollowerHealth(NamedTuple):
 def health_of(follower: Follower) -> FollowerHealth:
     """Return the state of a node's tables. Thread-safe."""
     now_s, tables = clock.monotonic(), list(follower.tables.copy().values())
-    lagging = [one for one in follower.lagging.copy() if one.gone_s is None or one.is_stopped]
-    stopped = {one for one in lagging if one.is_stopped}.union(
-        one for one in tables if one.difference
+    lagging = [
+        table for table in follower.lagging.copy() if table.gone_s is None or table.is_stopped
+    ]
+    stopped = {followed for followed in lagging if followed.is_stopped}.union(
+        other for other in tables if other.difference
     )
     if follower.problem:
         stalled = set()
     elif follower.is_current:
-        stalled = {one for one in lagging if one.is_stalled or one.above.problem}
+        stalled = {table for table in lagging if table.is_stalled or table.above.problem}
     else:
-        stalled = {one for one in tables if one.gone_s is None}
-    moving = (one for one in lagging if not (one.is_stopped or one.above.problem))
-    due_s = min([follower.heard_s, *(follower.as_of(one) + delay_of(one) for one in moving)])
+        stalled = {table for table in tables if table.gone_s is None}
+    moving = (table for table in lagging if not (table.is_stopped or table.above.problem))
+    due_s = min([follower.heard_s, *(follower.as_of(table) + delay_of(table) for table in moving)])
     return FollowerHealth(
         as_of_s=min([follower.heard_s, *map(follower.as_of, lagging)]),
         overdue_s=max(0.0, now_s - due_s),
         delay_s=max(map(delay_of, tables), default=follower.options.delay_s),
         stopped_count=len(stopped),
-        held_count=sum(one.is_held for one in stopped),
-        replaced_count=sum(bool(one.upstream and one.upstream.was_own) for one in stopped),
+        held_count=sum(table.is_held for table in stopped),
+        replaced_count=sum(bool(table.upstream and table.upstream.was_own) for table in stopped),
         stalled_count=len(stalled - stopped),
     )
 
@@ -84,12 +86,12 @@ async def wait_until_compared(follower: Follower, names: Collection[bytes]) -> s
     """
     end_s = clock.monotonic() + limits.revision_wait_s_max
     while True:
-        tables = [one for one in follower.tables.values() if not names or one.name in names]
+        tables = [other for other in follower.tables.values() if not names or other.name in names]
         pending = [
-            one
-            for one in tables
-            if (one.gone_s is None or one.is_orphan)
-            and one.is_uncompared(one.origin()[0], follower.origin)
+            table
+            for table in tables
+            if (table.gone_s is None or table.is_orphan)
+            and table.is_uncompared(table.origin()[0], follower.origin)
         ]
         if not pending:
             return ""

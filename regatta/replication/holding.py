@@ -114,7 +114,7 @@ async def choose(engine: Engine, names: Sequence[bytes]) -> dict[bytes, Replica]
             raise table_not_found(table_name(name))
         check_has_copy(engine, name)
     intact = engine.tables.intact
-    chosen = sorted(set(names) or (one for one in intact if has_copy(engine, one)))
+    chosen = sorted(set(names) or (name for name in intact if has_copy(engine, name)))
     if not chosen:
         raise no_followed_table()
     return {name: intact[name] for name in chosen if name in intact}
@@ -141,5 +141,7 @@ def with_ttls(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
     """Return some of the tables that have keys with a TTL, or may have leases."""
     with engine.snapshot() as snapshot:
         groups, tables = first_expiries(snapshot), filter(None, map(snapshot.find, names))
-        found = [one.name for one in tables if one.group in groups or one.meta.key_space.changed]
+        found = [
+            table.name for table in tables if table.group in groups or table.meta.key_space.changed
+        ]
     return found[:ttl_tables_max]

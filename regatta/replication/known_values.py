@@ -30,7 +30,7 @@ def leave_out(chunk: CopyResponse, revision: int) -> None:
 def put_back(chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> bool:
     """Restore the values omitted from a chunk; return False if *table* has different ones."""
     pairs, checksum = Command.FromString(chunk.pairs), 0
-    lacking = {one.key: one for one in pairs.batch if one.mod_revision <= chunk.known_revision}
+    lacking = {pair.key: pair for pair in pairs.batch if pair.mod_revision <= chunk.known_revision}
     if not lacking:
         return True
     for own in pairs_between(snapshot, table, min(lacking), max(lacking) + b"\0"):

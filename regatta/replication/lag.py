@@ -63,7 +63,9 @@ class Lag:
         missing = self._missing
         missing.append((revision, before_s))
         if len(missing) > marks_max:  # merge the two marks that span the shortest time
-            at = min(range(marks_max - 1), key=lambda one: span(missing[one], missing[one + 2]))
+            at = min(
+                range(marks_max - 1), key=lambda number: span(missing[number], missing[number + 2])
+            )
             missing[at + 1] = missing[at + 1][0], min(missing[at][1], missing[at + 1][1])
             del missing[at]
 

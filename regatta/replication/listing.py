@@ -23,7 +23,7 @@ problem_characters_max = 200
 
 def note_stream(follower: Follower, first: FollowResponse) -> None:
     """Handle the first response of a stream."""
-    names = [printable(one[:name_characters_max]) for one in first.names]
+    names = [printable(name[:name_characters_max]) for name in first.names]
     if follower.origin not in (b"", first.path[0]):  # both may have accepted writes for a while
         follower.heard_s = UNKNOWN
         for table in follower.tables.values():
@@ -35,7 +35,7 @@ def note_stream(follower: Follower, first: FollowResponse) -> None:
     if (lost := range(first.lost_start, first.lost_end)) != follower.lost_revisions:
         follower.lost_revisions, follower.version = lost, follower.version + 1
     follower.hidden = set()
-    for name in follower.tables.keys() - {one.name for one in first.tables}:
+    for name in follower.tables.keys() - {other.name for other in first.tables}:
         note_gone(follower, follower.tables[name])
     if not follower.connected.is_set():
         log.info("following %s, which has %d tables", follower.link.address, len(first.tables))
@@ -61,7 +61,9 @@ def note_beat(follower: Follower, response: FollowResponse, begun_s: float) -> N
         follower.origin_offset_s = response.origin_time_ms / 1000 - begun_s
     for name in follower.find_unlisted():
         note_gone(follower, follower.add_table(name))
-    follower.lagging = {one for one in follower.lagging if one.measure(follower.heard_s)}
+    follower.lagging = {
+        followed for followed in follower.lagging if followed.measure(follower.heard_s)
+    }
     follower.notify_waiters()
     # A young stream proves nothing about the node: the follower may have read it slowly.
     age_s = now_s - absolute_s(response.as_of_ms, begun_s)
@@ -135,7 +137,7 @@ def options_in(listed: FollowResponse.Table) -> TableOptions:
 def undo_points_in(follower: Follower, response: FollowResponse) -> list[UndoPoint]:
     """Return the listed undo points of the tables that this cluster follows."""
     return [
-        UndoPoint(one.name, one.revision, one.until_ms, one.byte_count)
-        for one in response.undo_points[: limits.undo_points_max]
-        if one.name in follower.tables
+        UndoPoint(point.name, point.revision, point.until_ms, point.byte_count)
+        for point in response.undo_points[: limits.undo_points_max]
+        if point.name in follower.tables
     ]

@@ -87,7 +87,7 @@ class Checks:
             cluster=label_of(self._engine.tables.cluster_id),
             name=follower.name,
             node=self._engine.node,
-            table_count=sum(one.position is not None for one in follower.tables.values()),
+            table_count=sum(table.position is not None for table in follower.tables.values()),
             lag_ms=lag_ms_since(health.as_of_s),
             delay_ms=round(health.delay_s * 1000),
             stopped_count=health.stopped_count,

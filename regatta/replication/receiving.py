@@ -143,12 +143,14 @@ class Receiver:
         """Run one stream, and return when a new one is needed. Raises RegattaError."""
         follower = self._follower
         asked = [
-            (one, one.position) for one in follower.tables.values() if one.position is not None
+            (table, table.position)
+            for table in follower.tables.values()
+            if table.position is not None
         ]
         request = self._request()
-        request.positions.extend(one.identify(position) for one, position in asked)
+        request.positions.extend(table.identify(position) for table, position in asked)
         follower.unverified = {
-            one.table for one in request.positions if not one.last_write.written_ms
+            position.table for position in request.positions if not position.last_write.written_ms
         }
         begun_s = clock.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
@@ -158,7 +160,9 @@ class Receiver:
                 await self._wait()
                 if follower.connected.is_set():
                     self._advance()
-                wanted = [(one, one.position) for one in follower.tables.values() if one.position]
+                wanted = [
+                    (other, other.position) for other in follower.tables.values() if other.position
+                ]
                 is_same = len(wanted) == len(asked) and all(
                     new[1] is old[1] for new, old in zip(wanted, asked, strict=True)
                 )
@@ -187,7 +191,7 @@ class Receiver:
         follower.measure_changed()
         follower.has_work.clear()  # the work that this has found is done below
         may_delete = follower.is_current and any(
-            one.gone_s is None for one in follower.tables.values()
+            other.gone_s is None for other in follower.tables.values()
         )
         # Without revision offsets, the indexes of a promoted log must be above the revisions.
         has_offsets = self._engine.peers.all_have(SWITCHOVERS)

@@ -58,8 +58,8 @@ class FollowerReports:
             add_to_lags(report, max(transit_ms, 0))
         self._newest[key] = clock.monotonic(), client, report.SerializeToString()
         if len(self._newest) > limits.followers_max:
-            [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)
-            del self._newest[next(one for one in self._newest if one[2] == busiest)]
+            [(busiest, _)] = Counter(key[2] for key in self._newest).most_common(1)
+            del self._newest[next(key for key in self._newest if key[2] == busiest)]
 
     def lines(self, origin: bytes = b"") -> list[Line]:
         """Return a line for each node, followed by the lines of its downstream nodes.
@@ -116,7 +116,7 @@ def merged(lists: Iterable[Sequence[Line]], own: str) -> list[Line]:
             chain.append(line.cluster)
     nodes: dict[str, list[Line]] = {}
     children: dict[str, list[str]] = {}
-    for line, parent in sorted(newest.values(), key=lambda one: one[0].silent_ms):
+    for line, parent in sorted(newest.values(), key=lambda item: item[0].silent_ms):
         if line.cluster not in nodes:
             children.setdefault(parent, []).append(line.cluster)
         nodes.setdefault(line.cluster, []).append(line)
@@ -126,16 +126,16 @@ def merged(lists: Iterable[Sequence[Line]], own: str) -> list[Line]:
 
     tree: list[Line] = []
     # Outdated reports can form a cycle, whose clusters no parent leads to.
-    pending = [(one, 1) for one in sorted(nodes, key=order, reverse=True)]
-    pending += [(one, 1) for one in sorted(children.get(own, ()), key=order, reverse=True)]
+    pending = [(node, 1) for node in sorted(nodes, key=order, reverse=True)]
+    pending += [(child, 1) for child in sorted(children.get(own, ()), key=order, reverse=True)]
     listed = set()
     while pending:
         cluster, depth = pending.pop()
         if cluster not in listed:
             listed.add(cluster)
             below = sorted(children.get(cluster, ()), key=order, reverse=True)
-            for line in sorted(nodes[cluster], key=lambda one: (one.node, one.client)):
+            for line in sorted(nodes[cluster], key=lambda other: (other.node, other.client)):
                 line.depth, line.role = depth, "relay" if below else "edge"
                 tree.append(line)
-            pending += [(one, depth + 1) for one in below]
+            pending += [(child, depth + 1) for child in below]
     return tree[: limits.follower_lines_max]

@@ -140,9 +140,11 @@ async def diverged_names(engine: Engine, names: Sequence[bytes]) -> list[bytes]:
             raise table_not_found(table_name(name))
     with engine.snapshot() as snapshot:
         tables = list(map(snapshot.find, set(names))) if names else snapshot.groups()
-    upstreams = ((one.name, one.meta.upstream) for one in tables if one)
+    upstreams = ((table.name, table.meta.upstream) for table in tables if table)
     return sorted(
-        name for name, one in upstreams if one and one.has_diverged and not one.needs_copy
+        name
+        for name, upstream in upstreams
+        if upstream and upstream.has_diverged and not upstream.needs_copy
     )
 
 

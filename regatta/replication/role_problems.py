@@ -102,7 +102,10 @@ def unfollowed_tables(engine: Engine, follower: Follower) -> tuple[str, int]:
         cause = UNRELATED_LEADER
     else:
         upstreams = filter(None, (table.upstream for table in follower.lagging.copy()))
-        cause, count = DIVERGED, sum(one.has_diverged and not one.needs_copy for one in upstreams)
+        cause, count = (
+            DIVERGED,
+            sum(upstream.has_diverged and not upstream.needs_copy for upstream in upstreams),
+        )
     if not (cause and count):
         return "", 0
     subject = "1 table follows" if count == 1 else f"{count} tables follow"

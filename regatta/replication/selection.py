@@ -8,8 +8,8 @@ class TablePatterns:
 
     def __init__(self, patterns: Iterable[bytes] = ()) -> None:
         self.patterns = tuple(patterns)
-        self._names = frozenset(one for one in self.patterns if b"*" not in one)
-        self._parts = [one.split(b"*") for one in self.patterns if b"*" in one]
+        self._names = frozenset(pattern for pattern in self.patterns if b"*" not in pattern)
+        self._parts = [pattern.split(b"*") for pattern in self.patterns if b"*" in pattern]
 
     def __contains__(self, name: bytes) -> bool:
         """Return whether any pattern matches a name."""

@@ -68,7 +68,7 @@ class ChangeStream:
         self._undelayed = TablePatterns(request.undelayed_tables)
         self._withheld: dict[bytes, int] = {}  # delayed tables, with the time of their next write
         self._shortfalls: dict[bytes, Shortfall] = {}  # as last sent, of the tables that lagged
-        self.wanted = {one.table: Subscription(one) for one in request.positions}
+        self.wanted = {position.table: Subscription(position) for position in request.positions}
         self._begun_s = clock.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
         self._changed: set[bytes] = set()  # since the last heartbeat
@@ -94,7 +94,10 @@ class ChangeStream:
             await self._add_beat(response)
             while self._offers.version == version:
                 yield response
-                if sum(one.revision - one.previous for one in response.batches) >= busy_revisions:
+                if (
+                    sum(batch.revision - batch.previous for batch in response.batches)
+                    >= busy_revisions
+                ):
                     await asyncio.sleep(0 if self._due else limits.follower_pause_s)
                 response = await self._next()
         finally:
@@ -208,7 +211,9 @@ class ChangeStream:
 
     def _end_delays(self, time_ms: int) -> None:
         """Make the delayed tables due whose next write is old enough at the origin's *time_ms*."""
-        for name in [one for one, ms in self._withheld.items() if ms + self._delay_ms <= time_ms]:
+        for name in [
+            table for table, ms in self._withheld.items() if ms + self._delay_ms <= time_ms
+        ]:
             del self._withheld[name]
             self._due[name] = None
 
@@ -300,7 +305,9 @@ class ChangeStream:
             until_ms = max(self._offers.origin_time_ms() - self._delay_ms, 0)
         batches = wanted.cursor.read(snapshot, offer.table, offer.replica.done, until_ms=until_ms)
         if not self._knows_added_ttls:
-            batches = [one._replace(entries=without_added_ttls(one.entries)) for one in batches]
+            batches = [
+                batch._replace(entries=without_added_ttls(batch.entries)) for batch in batches
+            ]
         upstream = offer.table.meta.upstream
         origin = upstream.cluster if upstream and not pending else b""
         for batch in batches:

@@ -174,7 +174,9 @@ class Switchovers:
     def _ready_tables(self) -> list[bytes]:
         """Return the followed tables. Raises FailedPrecondition if one could delay the takeover."""
         follower = self._follower
-        tables = [one for one in follower.tables.values() if one.gone_s is None or one.is_stopped]
+        tables = [
+            other for other in follower.tables.values() if other.gone_s is None or other.is_stopped
+        ]
         for table in tables:
             lag_s = clock.monotonic() - follower.measured_as_of(table.name)
             reason = state_of(follower, table)

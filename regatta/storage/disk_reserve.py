@@ -130,7 +130,9 @@ class DiskReserve:
     def would_fit(self, command_bytes: int) -> bool:
         """Return whether there is space for a large proposal that adds data, without taking it."""
         cost_bytes, spaces = cost_of(command_bytes), (self.log, self.data)
-        return all(one.has_space(cost_bytes, is_indivisible=True, adds_data=True) for one in spaces)
+        return all(
+            space.has_space(cost_bytes, is_indivisible=True, adds_data=True) for space in spaces
+        )
 
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.

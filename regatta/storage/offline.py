@@ -218,8 +218,10 @@ def history_faults(data: Contents, tables: list[TableState]) -> list[str]:
     faults, former = data.faults_in("history"), former_tables(data)
     if not faults and not data.faults_in("roots"):
         sizes = history_sizes(data)
-        expected = [(one.name, one.table_id, one.era.byte_count) for one in tables if one.name]
-        expected += [(one.name, one.table_id, one.history_bytes) for one in former]
+        expected = [
+            (other.name, other.table_id, other.era.byte_count) for other in tables if other.name
+        ]
+        expected += [(table.name, table.table_id, table.history_bytes) for table in former]
         faults = [
             f"table {table_name(name)}: found {sizes[id]} bytes of changes, expected {byte_count}"
             for name, id, byte_count in expected
@@ -235,7 +237,7 @@ def history_faults(data: Contents, tables: list[TableState]) -> list[str]:
 
 def other_faults(data: Contents, tables: list[TableState]) -> list[str]:
     """Return the faults in records outside *tables* and their history: garbage, or staged keys."""
-    ids = [table.table_id for table in tables] + [one.table_id for one in former_tables(data)]
+    ids = [table.table_id for table in tables] + [table.table_id for table in former_tables(data)]
     return [
         text_of(fault)
         for fault in data.page_faults

@@ -197,7 +197,7 @@ def lock(directory: Path) -> int:
 
 def raise_format(log: Environment, data: Environment) -> None:
     """Store the current format in both environments, so that older versions reject them."""
-    stored = {one: one.read_meta(key_format) for one in (log, data)}
+    stored = {environment: environment.read_meta(key_format) for environment in (log, data)}
     for environment, version in stored.items():
         check_format(environment.path, version)
     for environment, version in stored.items():

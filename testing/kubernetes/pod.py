@@ -152,8 +152,11 @@ class Pod(threading.Thread):
         self._environment = self._variables | self._volumes.environment(container)
         mounts = {path: (path, True) for path in IMAGE if os.path.exists(path)}
         mounts["/run/dns"] = str(self._network.directory), True
-        for one in container.get("volumeMounts", []):
-            mounts[one["mountPath"]] = str(directories[one["name"]]), one.get("readOnly", False)
+        for mount in container.get("volumeMounts", []):
+            mounts[mount["mountPath"]] = (
+                str(directories[mount["name"]]),
+                mount.get("readOnly", False),
+            )
         words = container.get("command", ENTRYPOINT) + container.get("args", [])
         spec = {
             "root": str(self._directory / "root"),

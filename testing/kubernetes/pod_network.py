@@ -70,7 +70,7 @@ class PodNetwork:
 
     def set_names(self, addresses: Mapping[str, list[str]]) -> None:
         """Make each host name resolve to its *addresses* in all pods."""
-        lines = [f"{one} {name}\n" for name, some in addresses.items() for one in some]
+        lines = [f"{address} {name}\n" for name, some in addresses.items() for address in some]
         hosts = "".join(["127.0.0.1 localhost\n", *lines])
         if hosts != self._hosts:
             (self.directory / "hosts.new").write_text(hosts)

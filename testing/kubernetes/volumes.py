@@ -28,7 +28,9 @@ class Volumes:
 
     def refresh(self) -> dict[str, Path]:
         """Create or update all volumes, and return their directories by name. Raises NotYet."""
-        return {one["name"]: self._refresh(one) for one in self._pod["spec"].get("volumes", [])}
+        return {
+            volume["name"]: self._refresh(volume) for volume in self._pod["spec"].get("volumes", [])
+        }
 
     def environment(self, container: Object) -> dict[str, str]:
         """Return a container's variables. Raises NotYet."""
@@ -104,7 +106,7 @@ class Volumes:
 
     def _write(self, directory: Path, files: dict[str, bytes], source: Object) -> None:
         """Replace all files at once: each is a link through `..data` into a new directory."""
-        if missing := [one["key"] for one in source.get("items", []) if one["key"] not in files]:
+        if missing := [item["key"] for item in source.get("items", []) if item["key"] not in files]:
             raise NotYet(missing[0])
         if "items" in source:
             files = {item["path"]: files[item["key"]] for item in source["items"]}

@@ -45,7 +45,7 @@ class Producers:
 
         The last of the *schemas* is that of the row, and may use the types of the others.
         """
-        texts = [json.dumps(one) for one in schemas]
+        texts = [json.dumps(schema) for schema in schemas]
         request = {"schemas": texts, "row": json.dumps(row), "sizes_blocks": sizes_blocks}
         return b64decode(self._ask("avro", **request))
 

@@ -110,7 +110,7 @@ class Model:
             if permissions & PERMISSIONS["read"]
             and (request.table.startswith(table) if is_prefix else request.table == table)
         ]
-        return all(any(key.startswith(one) for one in prefixes) for key in selected(request))
+        return all(any(key.startswith(prefix) for prefix in prefixes) for key in selected(request))
 
 
 # If the prefixes above do not cover a range, the uncovered part starts with one of these keys.

@@ -235,7 +235,7 @@ def check_scan(table: Table, chance: Random) -> None:
     proper = etcd_messages.range_request(chance, table.revision)
     body = etcd_messages.changed(chance, proper.SerializeToString())
     request, changed = parsed(rpc.RangeRequest, body), table.changed
-    revision = pick(chance, (0, 0, *(one for one in table.states if one < changed)))
+    revision = pick(chance, (0, 0, *(state for state in table.states if state < changed)))
     key = proper.key if request is None else request.key
     with ReadSnapshot(table.applier.environment) as snapshot:
         table_id = table.applier.state().table_id
@@ -290,7 +290,9 @@ def check_read_txn(table: Table, chance: Random) -> None:
 def count_of(txn: rpc.TxnRequest) -> int:
     """Return the number of comparisons and operations, at all levels."""
     operations = (*txn.success, *txn.failure)
-    nested = [one.request_txn for one in operations if one.HasField("request_txn")]
+    nested = [
+        operation.request_txn for operation in operations if operation.HasField("request_txn")
+    ]
     return len(txn.compare) + len(operations) + sum(map(count_of, nested))
 
 

@@ -58,7 +58,9 @@ def changes(chance: Random) -> list[Change]:
 def converted(pair: mvcc.KeyValue) -> KeyValue:
     """Return a stored pair in etcd's form."""
     stored = mvcc.StoredKeyValue.FromString(pair.SerializeToString())
-    found = KeyValue(**{one.name: getattr(stored, one.name) for one in KeyValue.DESCRIPTOR.fields})
+    found = KeyValue(
+        **{field.name: getattr(stored, field.name) for field in KeyValue.DESCRIPTOR.fields}
+    )
     found.version = stored.version or 1 + (stored.mod_revision != stored.create_revision)
     return found
 
@@ -119,7 +121,7 @@ def check(chance: Random) -> None:
             watchers.remove(watcher)
     assert (watchers.count, watchers.sent_revision, behind) == (0, watchers.revision, [])
     for watcher, expected in joined if body == proper else ():
-        own = [one for one in outlet.responses if one.watch_id == watcher.id]
+        own = [result for result in outlet.responses if result.watch_id == watcher.id]
         assert [event for one in own for event in one.events] == expected
 
 

@@ -145,7 +145,7 @@ class Files:
             return (
                 "[" + ("," + self.line_end()).join(records) + self.either(["]"], [",]", "", "]["])
             )
-        return "".join(one + self.line_end() for one in records)
+        return "".join(record + self.line_end() for record in records)
 
     def table(self) -> str:
         chance = self.chance

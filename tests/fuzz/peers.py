@@ -74,7 +74,7 @@ def chunk(chance: Random, after: int, keys: list[bytes]) -> bytes:
     flags = IS_LAST * (chance.random() < 0.3)
     head = HEAD.pack(after, index, 1, 0, len(keys), 0, INCARNATION, flags, len(body))
     # The key-value pairs are encoded as field 1, like the header of a response.
-    return head + body + b"".join(encoded_pair(one) for one in pairs)
+    return head + body + b"".join(encoded_pair(pair) for pair in pairs)
 
 
 def encoded_pair(pair: KeyValue) -> bytes:

@@ -209,7 +209,9 @@ class Conversation:
         assert session.finished
         assert not session.is_broken
         session.close()
-        return [one for one in parse_responses(self.output, None) if one.status != 100]
+        return [
+            response for response in parse_responses(self.output, None) if response.status != 100
+        ]
 
 
 def disturb(chance: Random, talk: Conversation, data: bytes) -> None:

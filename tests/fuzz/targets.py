@@ -177,14 +177,16 @@ def reads_of_keys(directory: Path) -> Iterator[Run]:
             body = messages.changed(chance, request.SerializeToString())
             session = Session(handler, lambda call: None, nothing)
             session.receive(call(b"Txn", body))
-            found = [one for one in parse_frames(drain(session, 1 << 20))[0] if one.kind == DATA]
+            found = [
+                frame for frame in parse_frames(drain(session, 1 << 20))[0] if frame.kind == DATA
+            ]
             session.close()
             if found:
                 asked = TxnRequest.FromString(body)
                 responses = TxnResponse.FromString(found[0].payload[5:]).responses
                 assert not asked.compare
-                assert [one.response_range.count for one in responses] == [
-                    one.request_range.key in messages.KEYS[:-1] for one in asked.success
+                assert [response.response_range.count for response in responses] == [
+                    operation.request_range.key in messages.KEYS[:-1] for operation in asked.success
                 ]
 
         yield run
@@ -369,7 +371,7 @@ def backups(directory: Path) -> Iterator[Run]:
         commands = [
             etcd_messages.any_command(chance).SerializeToString() for _ in range(below(chance, 9))
         ]
-        found = b"".join(len(one).to_bytes(8, "little") + one for one in commands)
+        found = b"".join(len(command).to_bytes(8, "little") + command for command in commands)
         if chance.random() < 0.3:
             found = mutate_bytes(chance, found)
         packed = frames.stream_identifier + b"".join(frames.pack(found, 1 << 20))
@@ -400,7 +402,8 @@ def read(chance: Random, environment: Environment) -> None:
     except DecodeError:
         return
     if all(
-        one.WhichOneof("request") == "request_range" for one in (*reads.success, *reads.failure)
+        operation.WhichOneof("request") == "request_range"
+        for operation in (*reads.success, *reads.failure)
     ):
         snapshot = ReadSnapshot(environment)
         table = snapshot.find(messages.TABLE)

@@ -86,8 +86,8 @@ def check_request(body: bytes) -> None:
     assert request is not None
     operations = operations_of(request)
     assert found.table == request.table
-    assert found.reads_only == all(one.HasField("request_range") for one in operations)
-    assert found.adds_data == any(one.HasField("request_put") for one in operations)
+    assert found.reads_only == all(operation.HasField("request_range") for operation in operations)
+    assert found.adds_data == any(operation.HasField("request_put") for operation in operations)
     sizes = (sum(map(response_bytes, each)) for each in (request.success, request.failure))
     assert found.response_bytes_max == min(max(sizes), limits.txn_response_bytes_max)
     assert fault_of(found.check) == fault_of(lambda: check_rules(request))

@@ -14,7 +14,9 @@ pytestmark = pytest.mark.lint
 
 ROOT = Path(__file__).parents[2]
 CLI = ROOT / "regatta/cli"
-COMMAND = rf"regatta (?:{'|'.join(one for one in COMMANDS if one not in OFFLINE_COMMANDS)})\b"
+COMMAND = (
+    rf"regatta (?:{'|'.join(command for command in COMMANDS if command not in OFFLINE_COMMANDS)})\b"
+)
 # These calls complete the commands in backticks, or their text is help.
 COMPLETING = {
     "with_connection",
@@ -88,7 +90,7 @@ def test_bypass_is_detected(source: str) -> None:
 
 
 def test_commands_come_from_the_builder() -> None:
-    paths = (one for one in CLI.rglob("*.py") if str(one.relative_to(CLI)) not in OWN_COMMANDS)
+    paths = (path for path in CLI.rglob("*.py") if str(path.relative_to(CLI)) not in OWN_COMMANDS)
     assert [(path.name, code) for path in paths for code in bypasses(path.read_text())] == []
 
 
@@ -96,12 +98,14 @@ def test_builder_knows_which_commands_connect() -> None:
     for name in COMMANDS:
         root = module_of(name).parser()
         parsers = [parser_for(root, [action]) for action in ("list", "status")]
-        assert any("--context" in one.flags for one in parsers) != (name in OFFLINE_COMMANDS), name
+        assert any("--context" in parser.flags for parser in parsers) != (
+            name in OFFLINE_COMMANDS
+        ), name
 
 
 def test_messages_suggest_existing_commands() -> None:
     paths = *(ROOT / "regatta").rglob("*.py"), *(ROOT / "ext").rglob("*.pyx")
-    named = {name for one in paths for name in re.findall("`regatta ([a-z-]+)", one.read_text())}
+    named = {name for path in paths for name in re.findall("`regatta ([a-z-]+)", path.read_text())}
     assert named <= {*COMMANDS, "--help", "help", "version", "leader", "follower"}
 
 
@@ -112,7 +116,7 @@ def test_times_come_from_the_formatter() -> None:
 
 
 def test_console_builds_commands_and_times_in_one_place() -> None:
-    pages = {one.name: one.read_text() for one in ROOT.glob("regatta/server/console/pages/*.js")}
+    pages = {path.name: path.read_text() for path in ROOT.glob("regatta/server/console/pages/*.js")}
     formats = re.compile(r"DateTimeFormat|to(?:Locale)?(?:Time|Date|ISO|UTC)String")
     # The others label an axis, and show the last day of a certificate.
     assert {name for name in pages if formats.search(pages[name])} == {

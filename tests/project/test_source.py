@@ -401,7 +401,10 @@ INHERITED = {name for base in BASES for name in dir(base)}
 
 def is_overload(node: Definition) -> bool:
     """Return whether a definition is an @overload. Its implementation has the docstring."""
-    return any(isinstance(one, ast.Name) and one.id == "overload" for one in node.decorator_list)
+    return any(
+        isinstance(decorator, ast.Name) and decorator.id == "overload"
+        for decorator in node.decorator_list
+    )
 
 
 def public_definitions(body: list[ast.stmt]) -> list[Definition]:
@@ -426,7 +429,9 @@ def test_everything_public_has_a_docstring():
             if not ast.get_docstring(node):
                 yield f":{node.lineno}: {node.name} has no docstring"
 
-    assert faults_of(undescribed, [*PYTHON, *(one for one in CLIENT if one.suffix == ".py")]) == []
+    assert (
+        faults_of(undescribed, [*PYTHON, *(path for path in CLIENT if path.suffix == ".py")]) == []
+    )
 
 
 # A Cython definition that is visible from Python, up to the end of its signature. Cython-only

@@ -30,7 +30,9 @@ def messages(node: ast.AST) -> Iterator[str]:
         case ast.Constant(value=str(text)):
             yield text
         case ast.JoinedStr(values=parts):
-            yield "".join(str(one.value) if isinstance(one, ast.Constant) else "1" for one in parts)
+            yield "".join(
+                str(part.value) if isinstance(part, ast.Constant) else "1" for part in parts
+            )
         case _:
             for child in ast.iter_child_nodes(node):
                 yield from messages(child)

@@ -210,9 +210,9 @@ class AsyncDirect:
         for closed in [other for other in list(self._links) if other.is_closed()]:
             self._links.pop(closed, None)
         self._retired = [
-            one
-            for one in self._retired
-            if one.link and one.link.session.calls and not one.loop.is_closed()
+            link
+            for link in self._retired
+            if link.link and link.link.session.calls and not link.loop.is_closed()
         ]
         shared = self._links[loop] = SharedLink(self._dialer, loop)
         return shared

@@ -147,8 +147,8 @@ def now_ms() -> int:
 def to_table(found: dict[str, Any]) -> SavedTable:
     """Parse the manifest entry of a table. Raises ValueError, KeyError or TypeError."""
     known = known_fields(found, SavedTable.__slots__)
-    changes = [File(**one) for one in known.pop("changes", [])]
-    ends = [FileEnd(**known_fields(one, FileEnd.__slots__)) for one in known.pop("ends", [])]
+    changes = [File(**entry) for entry in known.pop("changes", [])]
+    ends = [FileEnd(**known_fields(entry, FileEnd.__slots__)) for entry in known.pop("ends", [])]
     options = SavedOptions(**known_fields(known.pop("options", {}), SavedOptions.__slots__))
     table = SavedTable(**known, changes=changes, ends=ends, options=options)
     texts = [
@@ -169,7 +169,7 @@ def to_table(found: dict[str, Any]) -> SavedTable:
     if not 0 <= table.highest_revision < 2**63:
         raise ValueError(f"in table {table.name!r}: highest_revision is out of range")
     if not all(
-        0 <= one < 2**bits for one, bits in zip(astuple(options), (64, 64, 32), strict=True)
+        0 <= number < 2**bits for number, bits in zip(astuple(options), (64, 64, 32), strict=True)
     ):
         raise ValueError(f"in table {table.name!r}: an option is out of range")
     for file in table.files:

@@ -44,7 +44,7 @@ class StoredBackup:
     @property
     def chains(self) -> list[SavedTable]:
         """The current and the ended tables, newest first."""
-        return [*self.tables.values(), *(one.table for one in reversed(self.ended))]
+        return [*self.tables.values(), *(chain.table for chain in reversed(self.ended))]
 
     @property
     def clusters(self) -> set[str]:
@@ -73,7 +73,7 @@ class StoredBackup:
             "finished": now(),
             "tables": [asdict(table) for table in self.tables.values()],
             "name": self.name,
-            "ended": [asdict(one) for one in self.ended],
+            "ended": [asdict(chain) for chain in self.ended],
             "sizes": self.sizes,
             "stamps": self.stamps,
         }
@@ -91,8 +91,8 @@ def decode(manifest: bytes, folder: str, location: object) -> StoredBackup:
         return StoredBackup(
             *(name, folder, tables),
             [
-                EndedTable(to_table(one["table"]), int(one["ended_ms"]))
-                for one in content.get("ended", ())
+                EndedTable(to_table(entry["table"]), int(entry["ended_ms"]))
+                for entry in content.get("ended", ())
             ],
             {file: int(size) for file, size in content.get("sizes", {}).items()},
             {file: str(stamp) for file, stamp in content.get("stamps", {}).items()},

@@ -123,7 +123,7 @@ class BackupReader:
         else:
             raise self._too_early(time)
         tables = [*backup.tables.values()]
-        tables += [one.table for one in backup.ended if time_ms < one.ended_ms]
+        tables += [entry.table for entry in backup.ended if time_ms < entry.ended_ms]
         names = {table.name for table in tables if table.first_ms <= time_ms}
         # The full backup may not have reached all tables by that time.
         if (later := {table.name for table in tables} - names) and (older := next(backups, None)):
@@ -208,7 +208,9 @@ class BackupReader:
     def _before_swap(self, name: str, revision: int) -> RestorePoint | None:
         """Return the end of the chain that is known to have the keys of an undo revision."""
         choices = list(self._chains(name))
-        known = {one.undo_incarnation for _, one in choices if one.undo_revision == revision} - {""}
+        known = {
+            choice.undo_incarnation for _, choice in choices if choice.undo_revision == revision
+        } - {""}
         for backup, table in choices:
             if table.incarnation in known and table.ends:
                 last = table.ends[-1].revision
@@ -230,7 +232,7 @@ def with_folder(folder: str, table: SavedTable) -> SavedTable:
     return replace(
         table,
         file_name=in_folder(folder, table.file_name),
-        changes=[File(in_folder(folder, one.file_name), one.md5) for one in table.changes],
+        changes=[File(in_folder(folder, change.file_name), change.md5) for change in table.changes],
         ends=[replace(end, file_name=in_folder(folder, end.file_name)) for end in table.ends],
     )
 

@@ -89,7 +89,7 @@ class BackupWriter:
         self._cluster = cluster
         with self.storage.prepared(self._listener.note):
             newest = next(self._backups(), self._base)
-            yield {one.name for one in newest.tables.values() if one.may_be_from(cluster)}
+            yield {table.name for table in newest.tables.values() if table.may_be_from(cluster)}
 
     def displaceable_names(self) -> set[str]:
         """Return the cluster's tables in all backups that the run may delete."""
@@ -170,7 +170,7 @@ class BackupWriter:
         is_full = len(newest.sizes) - len(newest.tables) >= added_files_max
         first_s = begun_s(newest.name)
         if first_s * 1000 > now_ms():  # names inherit the time of a clock that was ahead
-            first_s = min((one.first_ms / 1000 for one in newest.chains), default=first_s)
+            first_s = min((chain.first_ms / 1000 for chain in newest.chains), default=first_s)
         return None if is_full or self._is_due(first_s) else newest
 
     def _is_due(self, first_s: float) -> bool:
@@ -209,10 +209,12 @@ class BackupWriter:
 
     def check_restoring(self, name: str, incarnation: str = "") -> None:
         """Raise ValueError if a new table whose restore is unfinished would hide its own backup."""
-        chains = [one for backup in self._backups() for one in backup.chains if one.name == name]
+        chains = [
+            chain for backup in self._backups() for chain in backup.chains if chain.name == name
+        ]
         identity = incarnation[: backup_retention.incarnation_digits]
-        is_new = not (identity and any(one.incarnation.startswith(identity) for one in chains))
-        if is_new and any(one.has_keys for one in chains):
+        is_new = not (identity and any(chain.incarnation.startswith(identity) for chain in chains))
+        if is_new and any(chain.has_keys for chain in chains):
             raise ValueError(
                 f"table '{name}' is incomplete, since its restore is unfinished: "
                 "complete it, or run `regatta restore --give-up` with --table"
@@ -236,9 +238,9 @@ class BackupWriter:
         if len(manifest) > manifest_bytes_max:
             raise ValueError(f"the manifest in {self.location} would be too large: use a new path")
         displaced = {
-            one.folder: one.name
-            for one in self._displaced_by(backup, taken)
-            if one.table_names <= covered
+            displaced.folder: displaced.name
+            for displaced in self._displaced_by(backup, taken)
+            if displaced.table_names <= covered
         }
         keeps_top = self._verify is not None or "" not in displaced
         drops_files = bool(self._base.file_names - backup.file_names)
@@ -279,16 +281,18 @@ class BackupWriter:
         # A run that cannot begin a new backup rotates the chains of its tables instead.
         if keep := 1 if self._replaces else self._is_partial and self.policy.keep:
             ownership = Ownership(self._cluster, taken.values(), [base])
-            own = [one.table for one in reversed(ended) if ownership.has_chain(base, one.table)]
+            own = [
+                chain.table for chain in reversed(ended) if ownership.has_chain(base, chain.table)
+            ]
             dropped: set[str] = set()
             for name, new in taken.items():
                 older = (table for table in own if table.name == name)
                 dropped |= files_of(backup_retention.expired(new, older, keep, self._has_files))
             deleted, kept_ms = covered - taken.keys(), self._kept_since_ms(taken, own, keep)
             dropped |= files_of(
-                one for one in own if one.name in deleted and one.taken_ms < kept_ms
+                table for table in own if table.name in deleted and table.taken_ms < kept_ms
             )
-            ended = [one for one in ended if one.table.file_name not in dropped]
+            ended = [chain for chain in ended if chain.table.file_name not in dropped]
         return replace(base, tables=tables, ended=ended)
 
     def _kept_since_ms(
@@ -329,8 +333,8 @@ class BackupWriter:
         if missing := new_names - new.keys():
             name = in_folder(backup.folder, min(missing))
             raise ValueError(f"{self.storage}/{name} was deleted during the backup: run it again")
-        sizes = {name: one.size for name, one in (self._files | new).items()} | self._base.sizes
-        stamps = self._stamps | {name: one.stamp for name, one in new.items()}
+        sizes = {name: file.size for name, file in (self._files | new).items()} | self._base.sizes
+        stamps = self._stamps | {name: manifest.stamp for name, manifest in new.items()}
         return replace(
             backup,
             sizes={name: sizes[name] for name in sorted(names & sizes.keys())},
@@ -345,7 +349,9 @@ class BackupWriter:
         if not (keep or (self._replaces and is_new)):
             return []
         older = [
-            one for one in self._backups() if one.name < backup.name or (is_new and not one.folder)
+            other
+            for other in self._backups()
+            if other.name < backup.name or (is_new and not other.folder)
         ]
         ownership = Ownership(self._cluster, taken.values(), [backup, *older])
         own = list(filter(ownership.has_backup, older))

@@ -145,7 +145,7 @@ class Reader:
         if response.state_begin:
             yield Update("state-begin", after)
         elif self._is_in_state or response.state_end:
-            changes = [to_change(one, before) for one in response.changes]
+            changes = [to_change(change, before) for change in response.changes]
             changes += [to_put(pair, before) for pair in response.pairs]
             if changes:
                 if response.state_end:
@@ -179,7 +179,7 @@ class Reader:
         for number, (revision, group) in enumerate(revisions, 1):
             is_last = number == len(revisions)
             done = after if is_last else position_at(revision, after.incarnation, after._last_write)
-            changes = [to_change(one, before) for one in group[:-1]]
+            changes = [to_change(event, before) for event in group[:-1]]
             yield Update("changes", done, (*changes, to_change(group[-1], done)))
             before = done
 

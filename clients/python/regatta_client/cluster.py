@@ -292,8 +292,10 @@ def to_status(message: Any) -> Status:
     }
     status = Status(message.id, message.version, tables, list(message.errors))
     status.topic_problems = [
-        TopicProblem(one.topic, one.table, one.reason, one.message, one.is_blocked)
-        for one in message.topic_problems
+        TopicProblem(
+            problem.topic, problem.table, problem.reason, problem.message, problem.is_blocked
+        )
+        for problem in message.topic_problems
     ]
     return status
 

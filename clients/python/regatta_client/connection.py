@@ -56,7 +56,7 @@ class Connection:
         method = self._methods.get(path)
         if method is None:
             codec = (
-                (lambda one: one.SerializeToString(), response_type.FromString)
+                (lambda message: message.SerializeToString(), response_type.FromString)
                 if response_type
                 else ()
             )

@@ -76,7 +76,11 @@ def compares_revisions(request: pb.TxnRequest) -> bool:
 
 def first_ttl_put(request: pb.TxnRequest) -> pb.RequestOp.Put | None:
     """Return the first put of either branch that sets or keeps a TTL."""
-    puts = (one.request_put for branch in (request.success, request.failure) for one in branch)
+    puts = (
+        operation.request_put
+        for branch in (request.success, request.failure)
+        for operation in branch
+    )
     return next((put for put in puts if put.ttl_ms or put.keep_ttl), None)
 
 

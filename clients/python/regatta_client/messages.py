@@ -38,7 +38,7 @@ def encode_gets(table: bytes, keys: Iterable[bytes], linearizable: bool) -> byte
 def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
     """Return a TxnRequest that puts and deletes keys."""
     operations = [Delete(key) if value is None else Put(key, value) for key, value in writes]
-    messages = [one.to_message() for one in operations]
+    messages = [operation.to_message() for operation in operations]
     return pb.TxnRequest(table=table, success=messages).SerializeToString()
 
 
@@ -54,10 +54,12 @@ def decode_revision(response: bytes) -> int:
     from google.protobuf.unknown_fields import UnknownFieldSet
 
     fields: Any = UnknownFieldSet(decode(response, Empty))  # both messages have the same field
-    return next((one.data for one in fields if (one.field_number, one.wire_type) == (100, 0)), 0)
+    return next(
+        (field.data for field in fields if (field.field_number, field.wire_type) == (100, 0)), 0
+    )
 
 
 def decode_pairs(response: bytes) -> list[Pair | None]:
     """Return the first pair of each read of a TxnResponse. Raises Internal."""
-    reads = (one.response_range.kvs for one in decode(response, pb.TxnResponse).responses)
+    reads = (result.response_range.kvs for result in decode(response, pb.TxnResponse).responses)
     return [to_pair(pairs[0]) if pairs else None for pairs in reads]

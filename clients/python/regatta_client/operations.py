@@ -293,13 +293,13 @@ def to_result(response: Any) -> Result:
 def to_messages(operations: Operation | Iterable[Operation], name: str) -> list[pb.RequestOp]:
     """Convert the operations in the argument called *name* to protobuf messages."""
     taken = "a list of Get, Scan, Put, Delete and DeleteRange"
-    return [one.to_message() for one in listed(operations, (Get, Scan, Put, Delete), name, taken)]
+    return [item.to_message() for item in listed(operations, (Get, Scan, Put, Delete), name, taken)]
 
 
 def to_compares(conditions: Condition | Iterable[Condition]) -> list[pb.Compare]:
     """Convert the conditions of a transaction to protobuf messages."""
     taken = 'a list of conditions such as Key("ada") == "1"'
-    return [one.to_message() for one in listed(conditions, (Condition,), "when", taken)]
+    return [item.to_message() for item in listed(conditions, (Condition,), "when", taken)]
 
 
 def listed(given: Any, kinds: tuple[type, ...], name: str, taken: str) -> list[Any]:
@@ -309,9 +309,9 @@ def listed(given: Any, kinds: tuple[type, ...], name: str, taken: str) -> list[A
     if not isinstance(given, Iterable) or isinstance(given, str | bytes):
         raise wrong_type(name, taken, given)
     found = list(given)
-    for one in found:
-        if not isinstance(one, kinds):
-            raise wrong_type(name, taken, one)
+    for item in found:
+        if not isinstance(item, kinds):
+            raise wrong_type(name, taken, item)
     return found
 
 

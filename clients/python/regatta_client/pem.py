@@ -32,8 +32,8 @@ class PemFile:
         text = text_of(self._data)
         self._found = [(label, normalized(label, body)) for label, body in BLOCK.findall(text)]
         self._is_cut = text.count("-BEGIN ") > len(self._found)
-        self.certificates = [one for label, one in self._found if label in CERTIFICATES]
-        self.keys = [one for label, one in self._found if label.endswith("PRIVATE KEY")]
+        self.certificates = [block for label, block in self._found if label in CERTIFICATES]
+        self.keys = [block for label, block in self._found if label.endswith("PRIVATE KEY")]
 
     def fault(self, wanted: str) -> str:
         """Return why the file lacks the *wanted* "certificate" or "private key", else ""."""

@@ -63,10 +63,10 @@ def points_for(
     """
     if to is None:
         return [
-            RestorePoint(one.name, one.files, one.index, one.taken_ms, one.key_count).with_state_of(
-                one
-            )
-            for one in tables
+            RestorePoint(
+                other.name, other.files, other.index, other.taken_ms, other.key_count
+            ).with_state_of(other)
+            for other in tables
         ]
     if isinstance(to, datetime):
         return [Chain(directory, table).at_time(to) for table in tables]

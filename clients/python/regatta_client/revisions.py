@@ -43,8 +43,10 @@ class Revisions:
     def add_mirror(self, mirror: Any) -> None:
         """Make writes wait for a mirror until it is closed."""
         with self._lock:
-            self._mirrors = [*(one for one in self._mirrors if not one.is_closed), mirror]
+            self._mirrors = [*(mirror for mirror in self._mirrors if not mirror.is_closed), mirror]
 
     def mirrors(self, table: bytes) -> list[Any]:
         """Return the mirrors of a table."""
-        return [one for one in self._mirrors if one.table == table and not one.is_closed]
+        return [
+            mirror for mirror in self._mirrors if mirror.table == table and not mirror.is_closed
+        ]

@@ -70,9 +70,9 @@ def parse_addresses(
     found = tuple(map(parse_address, texts))
     if isinstance(address, str):  # as in commands, a repeated address counts once
         found = tuple(dict.fromkeys(found))
-    for one in found:
-        if has_token and not (one.encrypted or one.is_socket):
-            raise ValueError(f"cannot send a token to {one.url} unencrypted: use TLS")
-        if has_certificate and not one.encrypted:
-            raise ValueError(f"{one.url} is not encrypted: `ca`, `cert` and `key` need TLS")
+    for entry in found:
+        if has_token and not (entry.encrypted or entry.is_socket):
+            raise ValueError(f"cannot send a token to {entry.url} unencrypted: use TLS")
+        if has_certificate and not entry.encrypted:
+            raise ValueError(f"{entry.url} is not encrypted: `ca`, `cert` and `key` need TLS")
     return found

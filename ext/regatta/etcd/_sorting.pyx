@@ -29,10 +29,10 @@ def sort_pairs(list pages not None, size_t target, bint is_descending, size_t li
     cdef int failed = 0
     cdef size_t count
     cdef Slice page
-    cdef bytes one
+    cdef bytes encoded
     try:
-        for one in pages:
-            page = Slice(<const uint8_t *><char *>one, len(one))
+        for encoded in pages:
+            page = Slice(<const uint8_t *><char *>encoded, len(encoded))
             with nogil:
                 failed = failed or add_pairs(&pairs, page, number, -1 if is_descending else 1)
         with nogil:

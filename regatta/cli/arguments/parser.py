@@ -155,7 +155,9 @@ class Parser(argparse.ArgumentParser):
 
         Raises UsageError for a flag before it that no action has, since it may take a value.
         """
-        flags = {name: flag for one in self.actions.values() for name, flag in one.flags.items()}
+        flags = {
+            name: flag for action in self.actions.values() for name, flag in action.flags.items()
+        }
         usual = self.actions.get(self.default_action, self)
         for place, word in enumerate(words):
             before = flags.get(words[place - 1]) if place else None
@@ -179,7 +181,7 @@ class Parser(argparse.ArgumentParser):
         while waiting:
             word = waiting.popleft()
             if word == "--" and not self._others:
-                plain += [f"{PLAIN}{one}" for one in waiting]
+                plain += [f"{PLAIN}{word}" for word in waiting]
                 break
             if self._others and (not self.is_flag(word) or name_of(word) in self._others):
                 plain.append(word)

@@ -25,7 +25,7 @@ def chosen(options: argparse.Namespace) -> Selection:
     """Return the keys that the arguments select. Raises StartError."""
     decode = encoding.decoder(options)
     key, prefix = (
-        None if one is None else decode(one) for one in (options.one_key, options.prefix)
+        None if text is None else decode(text) for text in (options.one_key, options.prefix)
     )
     if key is not None and prefix is not None:
         raise StartError("a key cannot be combined with --prefix", "Give only one.", usage=True)

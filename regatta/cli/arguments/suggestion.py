@@ -16,7 +16,7 @@ from regatta.cli.registry import COMMANDS
 PLACEHOLDERS = {"TABLE", "KEY", "VALUE", TOKEN}
 NO_EQUIVALENT = "Regatta has no known equivalent. `regatta help` lists the commands."
 # The flags that may precede the command of another store.
-LEADING = {name_of(one) for store in UNNAMED for one in (*store.options, *CONNECTION)}
+LEADING = {name_of(option) for store in UNNAMED for option in (*store.options, *CONNECTION)}
 
 
 def suggested(typed: Sequence[str]) -> str:
@@ -43,7 +43,7 @@ def for_named(stores: Sequence[Store], words: Sequence[str]) -> str:
     """Return the hint for a line that began with the name of its store."""
     hints = translated(stores, words)
     if len(hints) > 1:
-        lines = {name: one.text() for name, one in hints.items() if isinstance(one, HintLine)}
+        lines = {name: hint.text() for name, hint in hints.items() if isinstance(hint, HintLine)}
         found = " ".join(f"For {name}, write `{line}`." for name, line in lines.items() if line)
     else:
         found = offered(list(hints.values()))

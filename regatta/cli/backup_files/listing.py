@@ -30,13 +30,15 @@ class ListedBackup(NamedTuple):
 
 def list_backups(reader: BackupReader, options: argparse.Namespace) -> None:
     """Print one line for each backup, oldest first. Raises OSError."""
-    backups = [describe(reader.storage, one) for one in reader.backups(skips_invalid=True)][::-1]
+    backups = [describe(reader.storage, backup) for backup in reader.backups(skips_invalid=True)][
+        ::-1
+    ]
     if results.is_json(options):
         results.print_result(options, list(map(json_fields, backups)))
         return
     lines: Iterable[str]
     if options.json:
-        lines = (json.dumps({"event": "backup", **one._asdict()}) for one in backups)
+        lines = (json.dumps({"event": "backup", **backup._asdict()}) for backup in backups)
     else:
         header = "BACKUP", "FROM", "TO", "TABLES", "BYTES", "CLUSTER"
         lines = aligned([header, *map(row_of, backups)])

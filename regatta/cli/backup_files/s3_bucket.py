@@ -219,8 +219,8 @@ class Bucket:
             key.removeprefix(self._prefix)
             for page in self._object_pages("")
             for key in (
-                *(one["Prefix"] for one in page.get("CommonPrefixes", ())),
-                *(one["Key"] for one in page.get("Contents", ())),
+                *(entry["Prefix"] for entry in page.get("CommonPrefixes", ())),
+                *(entry["Key"] for entry in page.get("Contents", ())),
             )
         ]
 
@@ -229,11 +229,11 @@ class Bucket:
         found, prefix = {}, f"{folder}/" if folder else ""
         for page in self._object_pages(prefix):
             now_s = server_time_s(page)
-            for one in page.get("Contents", ()):
-                name = one["Key"].removeprefix(self._prefix + prefix)
-                age_s = now_s - one["LastModified"].timestamp()
+            for entry in page.get("Contents", ()):
+                name = entry["Key"].removeprefix(self._prefix + prefix)
+                age_s = now_s - entry["LastModified"].timestamp()
                 found[name] = StoredObject(
-                    one["Size"], age_s, one.get("ETag", ""), one.get("StorageClass", "")
+                    entry["Size"], age_s, entry.get("ETag", ""), entry.get("StorageClass", "")
                 )
         return found
 
@@ -245,10 +245,10 @@ class Bucket:
         prefix = f"{self._prefix}{folder}/"
         keys = [] if self._name.endswith(DIRECTORY_BUCKET) else [prefix + name for name in names]
         return {
-            (one["Key"].removeprefix(prefix), one["UploadId"])
+            (entry["Key"].removeprefix(prefix), entry["UploadId"])
             for key in (prefix, *keys)
             for page in self._pages("list_multipart_uploads", UPLOAD_MARKERS, Prefix=key)
-            for one in page.get("Uploads", ())
+            for entry in page.get("Uploads", ())
         }
 
     def _object_pages(self, prefix: str) -> Iterator[Any]:

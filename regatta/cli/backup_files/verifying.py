@@ -61,7 +61,7 @@ class Verifier:
 
     def verify(self, backup: StoredBackup, *, is_newest: bool) -> None:
         """Verify the chains of a backup. Raises an error if that cannot be done."""
-        for table in sorted(reversed(backup.chains), key=lambda one: one.name):
+        for table in sorted(reversed(backup.chains), key=lambda chain: chain.name):
             if self._names is None or table.name in self._names:
                 # The revisions of a chain that has ended may belong to other writes by now.
                 is_current = is_newest and table is backup.tables.get(table.name)
@@ -152,7 +152,7 @@ def compare(client: "Client", table: SavedTable, records: Iterator[Record]) -> s
     name = name_of(table.name)
     saved = (record for record in records if not record[0].startswith(leases.PREFIX))
     try:
-        stored = ((one.key, one.value) for one in client.table(name).scan(at=revision))
+        stored = ((pair.key, pair.value) for pair in client.table(name).scan(at=revision))
         for ours, theirs in zip_longest(saved, stored):
             if ours != theirs:
                 if is_unrelated(client, table, revision):

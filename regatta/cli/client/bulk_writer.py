@@ -107,7 +107,8 @@ class BulkWriter:
             parts = [batch] if batch else []
             # Concurrent transactions may commit in any order, so they must not share a key.
             while len(self._in_flight) >= in_flight_max or (
-                self._is_concurrent and any(batch.shares_key(one) for one, _, _ in self._in_flight)
+                self._is_concurrent
+                and any(batch.shares_key(sent) for sent, _, _ in self._in_flight)
             ):
                 self._wait()
         for part in parts:

@@ -58,7 +58,7 @@ def read() -> Contexts:
     try:
         with open(path, "rb", opener=open_own) as file:
             found = json.loads(decode(file.read()))
-        by_name = {name: from_stored(checked(one)) for name, one in found["contexts"].items()}
+        by_name = {name: from_stored(checked(stored)) for name, stored in found["contexts"].items()}
         return Contexts(found["used"], by_name)
     except OSError as error:
         raise StartError(f"cannot read {path}: {error.strerror}") from None

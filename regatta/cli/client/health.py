@@ -39,11 +39,15 @@ class NodeHealth(NamedTuple):
 def check_all(client: "Client", found: Target) -> list[NodeHealth]:
     """Check every member known to *client*, with the settings in *found*. Raises RegattaError."""
     first = query_node(client)
-    others = {node: one for node, one in first.members.items() if str(node) != sender_id(first)}
+    others = {
+        node: member for node, member in first.members.items() if str(node) != sender_id(first)
+    }
     with ThreadPoolExecutor(max(len(others), 1)) as pool:
         responses = dict(
             zip(
-                others, pool.map(lambda one: query_member(one, found), others.values()), strict=True
+                others,
+                pool.map(lambda other: query_member(other, found), others.values()),
+                strict=True,
             )
         )
     responses |= {node: first for node in first.members.keys() - others.keys()}
@@ -57,7 +61,7 @@ def sender_id(response: Response) -> str:
 
 def query_node(client: "Client") -> Response:
     """Query a node's status and member list. Raises RegattaError."""
-    return Response(client.status(), {one.id: one for one in client.membership.list()})
+    return Response(client.status(), {member.id: member for member in client.membership.list()})
 
 
 def query_member(member: "MemberStatus", found: Target) -> Response:
@@ -83,18 +87,21 @@ def health_of(node: int, responses: dict[int, Response], member: "MemberStatus")
     """Derive a node's health from all *responses*; *member* is the first queried node's view."""
     own = responses[node]
     responding = [
-        one for one in sorted(responses) if responses[one].status is not None and one != node
+        response
+        for response in sorted(responses)
+        if responses[response].status is not None and response != node
     ]
-    reached_by = [one for one in responding if is_reached(node, responses[one])]
-    missing_at = [one for one in responding if one not in reached_by]
+    reached_by = [other for other in responding if is_reached(node, responses[other])]
+    missing_at = [other for other in responding if other not in reached_by]
     problems = [f"no response: {own.problem}"] if own.status is None else []
     if own.status is not None:
         member = own.members.get(node, member)
         problems += [member.problem] if member.problem else []
         problems += own.status.errors
-        blocked = [one for one in own.status.topic_problems if one.is_blocked]
+        blocked = [problem for problem in own.status.topic_problems if problem.is_blocked]
         problems += [
-            with_connection(f"topic {one.topic}: {one.message}", one.table) for one in blocked
+            with_connection(f"topic {problem.topic}: {problem.message}", problem.table)
+            for problem in blocked
         ]
     if missing_at:
         problems.append(
@@ -128,9 +135,9 @@ def as_text(nodes: list[NodeHealth]) -> str:
     """Format node health as a table, followed by a line for each problem."""
     lines = [*aligned(rows(nodes))]
     lines += [
-        f"node {one.id}: {printable(with_connection(text))}"
-        for one in nodes
-        for text in one.problems
+        f"node {node.id}: {printable(with_connection(text))}"
+        for node in nodes
+        for text in node.problems
     ]
     return "\n".join(lines)
 
@@ -138,9 +145,9 @@ def as_text(nodes: list[NodeHealth]) -> str:
 def rows(nodes: list[NodeHealth]) -> Iterator[Sequence[str]]:
     """Yield the header, then a row for each node."""
     yield "NODE", "STATE", "VERSION", "BEHIND", "FREE ON DISK", "REACHED BY"
-    for one in nodes:
-        behind = "?" if one.behind is None else f"{one.behind:,}"
-        share = f"{100 * one.disk_free_bytes // one.disk_bytes}%" if one.disk_bytes else "?"
-        state = "UNHEALTHY" if one.problems else "healthy"
-        version = printable(one.version) or "?"
-        yield str(one.id), state, version, behind, share, listed(one.reached_by)
+    for node in nodes:
+        behind = "?" if node.behind is None else f"{node.behind:,}"
+        share = f"{100 * node.disk_free_bytes // node.disk_bytes}%" if node.disk_bytes else "?"
+        state = "UNHEALTHY" if node.problems else "healthy"
+        version = printable(node.version) or "?"
+        yield str(node.id), state, version, behind, share, listed(node.reached_by)

@@ -85,8 +85,8 @@ def from_history(table: "Table", diverged: "DivergedTable") -> Iterator[Record]:
         if change.kind in TABLE_EVENTS:
             raise Incomplete
         yield {
-            name: one
-            for name, one in as_object(change, undo_to=None, keys_only=False).items()
+            name: value
+            for name, value in as_object(change, undo_to=None, keys_only=False).items()
             if name != "undo_to"
         }
 

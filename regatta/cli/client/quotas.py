@@ -59,15 +59,15 @@ def show(quotas: Iterable["Quota"], form: str) -> None:
     """Print quotas: for people with units, and for programs as numbers."""
     rows: list[dict[str, object]] = [
         {
-            "name": one.name,
-            "size": size(one.used_bytes),
-            "max size": size(one.max_bytes) if one.max_bytes else NONE,
-            "keys": one.used_keys,
-            "max keys": one.max_keys or NONE,
+            "name": quota.name,
+            "size": size(quota.used_bytes),
+            "max size": size(quota.max_bytes) if quota.max_bytes else NONE,
+            "keys": quota.used_keys,
+            "max keys": quota.max_keys or NONE,
         }
         if form == "table"
-        else one._asdict()
-        for one in quotas
+        else quota._asdict()
+        for quota in quotas
     ]
     print_facts(rows, form)
 

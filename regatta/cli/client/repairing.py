@@ -53,7 +53,7 @@ class ReplicaDigests(NamedTuple):
 
 def repair(client: "Client", found: Target, options: argparse.Namespace) -> None:
     """Repair the tables in turn, and print the result. Raises CommandError or RegattaError."""
-    node, members = options.id, {one.id: one for one in client.membership.list()}
+    node, members = options.id, {member.id: member for member in client.membership.list()}
     if not all(options.tables):
         remedy = "Is a shell variable empty?"
         raise CommandError("a table name is empty", remedy, exit_code=WRONG_USAGE)
@@ -83,7 +83,10 @@ def connect(found: Target, members: Mapping[int, "MemberStatus"], stack: ExitSta
 
     A node is identified by its own response: an address may lead to another node or cluster.
     """
-    urls = [*found.addresses, *(one.client_url for one in members.values() if one.client_url)]
+    urls = [
+        *found.addresses,
+        *(member.client_url for member in members.values() if member.client_url),
+    ]
     urls = list(dict.fromkeys(urls))
     with ThreadPoolExecutor(len(urls)) as pool:
         responses = dict(
@@ -116,16 +119,16 @@ def repair_table(
 
     node, name = options.id, table_name(table)
     before = compare(clients, table, node, UNCHANGED)
-    voters = [one.id for one in members.values() if one.role == "voter"]
+    voters = [member.id for member in members.values() if member.role == "voter"]
     sources = majority(clients, before, voters, node, table)
-    move_leadership(clients[node], table, [members[one] for one in sources], found.timeout_s)
+    move_leadership(clients[node], table, [members[source] for source in sources], found.timeout_s)
     print_notice(f"regatta: node {node} is fetching a snapshot of {name}")
     # Unlike that of regatta.v1, this method never deletes keys.
     clients[node]._nodes.call(
         *("/maintenance.v1.Maintenance/Reset", ResetRequest(table=table), ResetResponse),
         timeout_s=options.timeout or math.inf,
     )
-    checked = {one: clients[one] for one in (node, *sources)}
+    checked = {member_id: clients[member_id] for member_id in (node, *sources)}
     after = compare(checked, table, node, "The snapshot is installed, but not verified.")
     if len(after.digests) < len(checked) or len(set(after.digests.values())) > 1:
         raise CommandError(
@@ -156,14 +159,17 @@ def compare(clients: Clients, table: bytes, node: int, outcome: str) -> ReplicaD
 
     for _ in range(attempts_max):
         revision = newest_revision(
-            [clients[one] for one in sorted(clients, key=node.__eq__)], table
+            [clients[client] for client in sorted(clients, key=node.__eq__)], table
         )
         with ThreadPoolExecutor(len(clients)) as pool:
-            reads = {one: pool.submit(digest_of, clients[one], table, revision) for one in clients}
+            reads = {
+                client: pool.submit(digest_of, clients[client], table, revision)
+                for client in clients
+            }
         with suppress(OutOfRange):  # a node's history does not reach back to it
-            digests = {one: read.result() for one, read in reads.items()}
+            digests = {member_id: read.result() for member_id, read in reads.items()}
             return ReplicaDigests(
-                revision, {one: digest for one, digest in digests.items() if digest}
+                revision, {member_id: digest for member_id, digest in digests.items() if digest}
             )
     raise CommandError(
         f"cannot read one revision of {table_name(table)} from all nodes",
@@ -240,11 +246,11 @@ def move_leadership(
     client: "Client", table: bytes, sources: Sequence["MemberStatus"], timeout_s: float
 ) -> None:
     """Wait until the node of *client* knows one of *sources* as the table's Raft leader."""
-    successor = min(sources, key=lambda one: one.is_drained).id
+    successor = min(sources, key=lambda source: source.is_drained).id
     deadline_s = clock.monotonic() + timeout_s
     while True:
         replica = client.status().tables.get(listed_name(table))
-        if replica is not None and int(replica.leader) in [one.id for one in sources]:
+        if replica is not None and int(replica.leader) in [source.id for source in sources]:
             return
         if clock.monotonic() > deadline_s:
             raise CommandError(

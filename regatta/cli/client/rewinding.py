@@ -91,8 +91,9 @@ def adopt(client: "Client", options: argparse.Namespace) -> int:
 def json_fields(tables: Sequence["DivergedTable"], path: Path | None) -> dict[str, object]:
     """Return the JSON fields for the tables, and for the file that has their writes."""
     objects = [
-        one._asdict() | {"was_deleted": one.was_deleted, "lost_options": dict(one.lost_options)}
-        for one in tables
+        table._asdict()
+        | {"was_deleted": table.was_deleted, "lost_options": dict(table.lost_options)}
+        for table in tables
     ]
     return {"tables": objects, "file": str(path) if tables and path else None}
 
@@ -200,7 +201,7 @@ def check_still_saved(saved: Sequence["DivergedTable"], now: Sequence["DivergedT
 
 def check_not_diverged_again(client: "Client", names: set[str]) -> None:
     """Raise StartError if a rewind has ended, and its table needs another one."""
-    if again := {status_name(one.name) for one in client.divergence()} & names:
+    if again := {status_name(table.name) for table in client.divergence()} & names:
         problem = f"table {printable(min(again))} has more writes that the leader cluster lacks"
         raise StartError(problem, "Run the command again.")
 
@@ -212,15 +213,15 @@ def status_name(name: str) -> str:
 
 def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
     """Wait until the node has rewound the tables, or all. Raises StartError if it cannot do so."""
-    names = set(map(status_name, tables)) or {one.name for one in client.replication().tables}
+    names = set(map(status_name, tables)) or {table.name for table in client.replication().tables}
     reported: set[str] = set()
     begun_s = connected_s = checked_s = clock.monotonic()
     while True:
         status, now_s = client.replication(), clock.monotonic()
-        waiting = [one for one in status.tables if one.name in names and one.has_diverged]
+        waiting = [other for other in status.tables if other.name in names and other.has_diverged]
         if not waiting:
             return
-        is_offered = any(one.leader_revision for one in waiting)
+        is_offered = any(table.leader_revision for table in waiting)
         if is_offered and not status.problem:
             connected_s = now_s
             if now_s > checked_s + recheck_s:
@@ -230,7 +231,7 @@ def wait_until_rewound(client: "Client", tables: Sequence[str]) -> None:
             cause = status.problem or f"table {printable(waiting[0].name)}: {waiting[0].waits_for}"
             problem = f"the rewind waits for the leader cluster: {cause}"
             raise StartError(problem, "It continues by itself: see `regatta replication status`.")
-        news = {f"{one.name}: {with_connection(one.waits_for)}" for one in waiting} - reported
+        news = {f"{table.name}: {with_connection(table.waits_for)}" for table in waiting} - reported
         if now_s > begun_s + 2 and len(reported) < 2 * len(names):
             if not reported:
                 print_notice("regatta: the rewind continues if you interrupt this command")

@@ -29,7 +29,7 @@ def show(client: "Client", form: str | None) -> None:
         return
     histories = [] if form == "text" else histories_of(client)
     sizes = {} if form == "text" else client.tables.sizes()
-    existing = {one.name: one for one in histories if not one.deleted_time_ms}
+    existing = {history.name: history for history in histories if not history.deleted_time_ms}
     rows: list[Row] = [table._asdict() for table in tables]
     for row, table in zip(rows, tables, strict=True):
         history, measured = existing.get(table.name), sizes.get(table.name)
@@ -41,7 +41,7 @@ def show(client: "Client", form: str | None) -> None:
             # Scripts read columns by position, so new columns go last.
             row |= (cells(history) if existing else {}) | (size_cells(measured) if sizes else {})
     print_facts(rows, form or ("table" if existing or sizes else None))
-    deleted = [printable(one.name) for one in histories if one.deleted_time_ms]
+    deleted = [printable(history.name) for history in histories if history.deleted_time_ms]
     if deleted and form is None:
         names = ", ".join(deleted[:named_max]) + (", …" if deleted[named_max:] else "")
         listing = command_line("tables", flags=["--deleted"])
@@ -50,15 +50,15 @@ def show(client: "Client", form: str | None) -> None:
 
 def show_deleted(client: "Client", form: str | None) -> None:
     """Print the deleted tables whose history remains. A pipe receives only their names."""
-    tables = [one for one in client.history_status().tables if one.deleted_time_ms]
+    tables = [table for table in client.history_status().tables if table.deleted_time_ms]
     if form in (None, "text") and not is_terminal():
-        write(one.name.encode() + b"\n" for one in tables)
+        write(other.name.encode() + b"\n" for other in tables)
         return
     rows: list[Row] = [
-        {"name": one.name, "deleted_time_ms": one.deleted_time_ms, **json_fields(one)}
+        {"name": table.name, "deleted_time_ms": table.deleted_time_ms, **json_fields(table)}
         if form in JSON
-        else {"name": one.name, "deleted": time_text(one.deleted_time_ms), **cells(one)}
-        for one in tables
+        else {"name": table.name, "deleted": time_text(table.deleted_time_ms), **cells(table)}
+        for table in tables
     ]
     print_facts(rows, form or "table")
 
@@ -67,9 +67,9 @@ def show_hidden(client: "Client", form: str | None) -> None:
     """Print the new tables that are still being filled. A pipe receives only their names."""
     tables = client.tables.list(hidden=True)
     if form in (None, "text") and not is_terminal():
-        write(one.name.encode() + b"\n" for one in tables)
+        write(table.name.encode() + b"\n" for table in tables)
     else:
-        print_facts([one._asdict() for one in tables], form or "table")
+        print_facts([other._asdict() for other in tables], form or "table")
 
 
 def histories_of(client: "Client") -> "list[TableHistory]":

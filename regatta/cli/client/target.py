@@ -177,10 +177,10 @@ def resolve(options: argparse.Namespace) -> tuple[Context, list[str]]:
         if "token" in variables and saved.keys() & {"token", "token_file"}:
             name, saved = "", {}  # --context would override the variable
     repeated = {
-        one: settings[one]
+        key: settings[key]
         for group in GROUPS
-        if any(settings.get(one) != saved.get(one) for one in group)
-        for one in settings.keys() & group
+        if any(settings.get(name) != saved.get(name) for name in group)
+        for key in settings.keys() & group
     }
     return settings, flags_for(repeated, name)
 

@@ -37,8 +37,11 @@ def versions() -> str:
         lines.append(f"System: {platform.freedesktop_os_release()['PRETTY_NAME']}")
     except (OSError, KeyError):
         lines.append("System: unknown")
-    packages = {(one.name or "?", one.version) for one in metadata.distributions()}
-    return "\n".join([*lines, "", *(" ".join(one) for one in sorted(packages))])
+    packages = {
+        (distribution.name or "?", distribution.version)
+        for distribution in metadata.distributions()
+    }
+    return "\n".join([*lines, "", *(" ".join(package) for package in sorted(packages))])
 
 
 def machine() -> str:
@@ -114,11 +117,11 @@ def directory(path: Path) -> str:
 
 def files_in(path: Path) -> Iterator[tuple[str, str, str, str]]:
     """Yield a row for each file, recursively."""
-    for one in sorted(path.rglob("*")):
-        found = one.lstat()
+    for entry in sorted(path.rglob("*")):
+        found = entry.lstat()
         changed = time_text(found.st_mtime_ns // 1_000_000)
         size, used = f"{found.st_size:,}", f"{512 * found.st_blocks:,}"
-        yield size, used, changed, str(one.relative_to(path))
+        yield size, used, changed, str(entry.relative_to(path))
 
 
 def mount_of(path: Path) -> str:

@@ -69,7 +69,7 @@ class ReportedNode:
     def members(self) -> str:
         """Return one JSON line for each member. Raises CommandError."""
         with connected(self.options, self._target) as client:
-            return "\n".join(to_json(one._asdict()) for one in client.membership.list())
+            return "\n".join(to_json(member._asdict()) for member in client.membership.list())
 
     @cached_property
     def _target(self) -> Target:

@@ -117,8 +117,13 @@ def data_ends(data: bytes) -> Iterator[int]:
     reader = ThriftReader(data)
     with errors_explained():
         for _ in range(reader.list_header()[0] if reader.find(ROW_GROUPS, LIST) else 0):
-            chunks = (one[META_DATA] for one in reader.value(STRUCT)[COLUMNS] if META_DATA in one)
-            ends = ((one.get(DICTIONARY_OFFSET) or one[DATA_OFFSET]) + one[SIZE] for one in chunks)
+            chunks = (
+                column[META_DATA] for column in reader.value(STRUCT)[COLUMNS] if META_DATA in column
+            )
+            ends = (
+                (chunk.get(DICTIONARY_OFFSET) or chunk[DATA_OFFSET]) + chunk[SIZE]
+                for chunk in chunks
+            )
             yield max(ends, default=0)
 
 

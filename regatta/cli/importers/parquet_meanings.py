@@ -246,7 +246,9 @@ def leaf_count(kind: Any) -> int:
 
 def spark_fields(spark: Any) -> dict[str, Any]:
     """Return the types of the fields of one of Spark's structs."""
-    return {name: one.get("type") for name, one in by_name(member(spark, "fields"), "name").items()}
+    return {
+        name: field.get("type") for name, field in by_name(member(spark, "fields"), "name").items()
+    }
 
 
 def spark_children(spark: Any, parent: Any) -> dict[str, Any]:
@@ -263,7 +265,7 @@ def spark_children(spark: Any, parent: Any) -> dict[str, Any]:
 def by_name(objects: Any, key: str) -> dict[str, Any]:
     """Index the objects of a JSON array by a string field; empty for any other value."""
     objects = objects if isinstance(objects, list) else []
-    return {one[key]: one for one in objects if isinstance(member(one, key), str)}
+    return {item[key]: item for item in objects if isinstance(member(item, key), str)}
 
 
 def member(found: Any, name: str) -> Any:

@@ -88,7 +88,9 @@ class ParquetPairs:
         left = None if left in (key, value) else left
         labels = labels_of(names) if self._wanted.is_whole_row else []
         used = [
-            one for one in part.columns if one.name in (key, value, left) or (labels and one.name)
+            column
+            for column in part.columns
+            if column.name in (key, value, left) or (labels and column.name)
         ]
         meanings = {column.name: column.meaning() for column in used}
         self._ignored.update(dict.fromkeys(name for name in names if name not in meanings))

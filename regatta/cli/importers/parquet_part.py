@@ -84,12 +84,12 @@ class ParquetPart:
         """Yield the arrays of some columns, which must be in the file's order, by name."""
         stored = [column.name for column in columns if not column.compute]
         rows = range(0)
-        leaves = [leaf for one in columns for leaf in one.leaves]
+        leaves = [leaf for column in columns for leaf in column.leaves]
         for batch in batches_of(self._file, leaves, self._rows_max(leaves)):
             rows = range(rows.stop, rows.stop + len(batch))
             if rows.stop > self.row_count:
                 break
-            computed = {one.name: one.compute(rows) for one in columns if one.compute}
+            computed = {column.name: column.compute(rows) for column in columns if column.compute}
             yield dict(zip(stored, batch.columns, strict=True)) | computed
         if rows.stop != self.row_count:
             raise Refused(

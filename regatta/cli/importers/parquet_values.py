@@ -170,7 +170,7 @@ def variants_of(array: Array) -> Texts:
     """Return each variant as JSON. Raises ValueError."""
     metadata, names_in = fields_of(array)["metadata"].to_pylist(), cache(variants.names_in)
     try:
-        texts = shredded_of(array, [names_in(one) if one else [] for one in metadata])
+        texts = shredded_of(array, [names_in(encoded) if encoded else [] for encoded in metadata])
     except variants.INVALID:
         raise ValueError("a variant is invalid, or has an unknown type") from None
     is_valid = array.is_valid().to_pylist()

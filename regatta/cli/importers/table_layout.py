@@ -62,10 +62,16 @@ def find_layout(lines: LineReader, wanted: ImportOptions) -> Layout | None:
     head: list[str] = []
     for text, _ in islice(lines.ahead(), 1 if wanted.header else head_lines_max):
         head.append(text)
-        found = [one for one in separators if has_names(cells_of(text, one, wanted), names)]
+        found = [
+            candidate
+            for candidate in separators
+            if has_names(cells_of(text, candidate, wanted), names)
+        ]
         if is_numbered:  # numbers are column names only if too large for positions, like years
             last = max(map(int, names))
-            found = [one for one in found if len(cells_of(text, one, wanted)) < last]
+            found = [
+                candidate for candidate in found if len(cells_of(text, candidate, wanted)) < last
+            ]
         if len(found) > 1:
             raise two_separators(lines.count + len(head), found)
         if found:
@@ -157,12 +163,14 @@ def by_position(lines: LineReader, separators: list[str], wanted: ImportOptions)
     if wanted.is_whole_row and not wanted.header:
         problem = "--whole-row needs a header with the names of the columns"
         raise Refused(problem, "Give the key column by name, or add --header=LINE.")
-    samples = {one: sample_of(lines, one, needed, wanted) for one in separators}
+    samples = {candidate: sample_of(lines, candidate, needed, wanted) for candidate in separators}
     if all(len(row) < needed for rows in samples.values() for row in rows):
         # A malformed row ends a sample. It may have enough cells, and is rejected when it is read.
-        for one in separators:
-            if lines.sample(Dialect(one, wanted.quotes != "none", wanted.spaces == "trim"))[1]:
-                samples[one] = lines.sample(Dialect(one, has_quotes=False))[0]
+        for candidate in separators:
+            if lines.sample(Dialect(candidate, wanted.quotes != "none", wanted.spaces == "trim"))[
+                1
+            ]:
+                samples[candidate] = lines.sample(Dialect(candidate, has_quotes=False))[0]
     separator = separators[0] if len(samples) == 1 else separator_of(samples, key, needed, number)
     widths = [len(row) for row in samples[separator] if len(row) >= needed]
     if not widths:
@@ -189,15 +197,19 @@ def sample_of(
 def separator_of(samples: dict[str, list[list[str]]], key: int, needed: int, line: int) -> str:
     """Return the only separator that fits the first rows. Raises ValueError."""
     share = {
-        one: sum(len(row) >= needed for row in rows) / len(rows)
-        for one, rows in samples.items()
+        candidate: sum(len(row) >= needed for row in rows) / len(rows)
+        for candidate, rows in samples.items()
         if rows
     }
-    fitting = [one for one in share if share[one] == 1]
+    fitting = [candidate for candidate in share if share[candidate] == 1]
     # Reject a separator that splits JSON, or cells that are properly quoted for another separator.
-    if any(not any(map(has_bare_quote, samples[one])) for one in fitting):
-        fitting = [one for one in fitting if not any(map(cuts_quotes, samples[one]))]
-    fitting = [one for one in fitting if not any(map(cuts_json, samples[one]))] or fitting
+    if any(not any(map(has_bare_quote, samples[candidate])) for candidate in fitting):
+        fitting = [
+            candidate for candidate in fitting if not any(map(cuts_quotes, samples[candidate]))
+        ]
+    fitting = [
+        candidate for candidate in fitting if not any(map(cuts_json, samples[candidate]))
+    ] or fitting
     if len(fitting) > 1:
         raise two_separators(line, fitting)
     best = fitting[0] if fitting else max(share, key=share.__getitem__, default="")
@@ -205,9 +217,9 @@ def separator_of(samples: dict[str, list[list[str]]], key: int, needed: int, lin
         raise too_few_cells(line, needed)
     # A title or a total must not hide the real separator, which would then end up in the keys.
     keys = [row[key] for row in samples[best] if len(row) > key and type(row[key]) is not Quoted]
-    for one, part in share.items():
-        if one != best and 0.5 < part < 1 and any(one in found for found in keys):
-            raise two_separators(line, [best, one])
+    for candidate, part in share.items():
+        if candidate != best and 0.5 < part < 1 and any(candidate in found for found in keys):
+            raise two_separators(line, [best, candidate])
     return best
 
 
@@ -247,7 +259,7 @@ def too_few_cells(line: int, needed: int) -> Refused:
 
 def two_separators(line: int, separators: list[str]) -> Ambiguous:
     """Return the error for input that several separators fit."""
-    names = [SEPARATORS[one] for one in separators]
+    names = [SEPARATORS[candidate] for candidate in separators]
     return Ambiguous(
         f"line {line}: the cells may be separated by {'s or by '.join(names)}s",
         f"Add {' or '.join(f'--separator={name}' for name in names)}.",
@@ -265,7 +277,7 @@ def malformed(line: int) -> Ambiguous:
 def no_header(head: list[str], above: int, separators: list[str], wanted: ImportOptions) -> Refused:
     """Return the error for input that has no header in the lines *head*."""
     index = next((index for index, text in enumerate(head) if text.strip()), 0)
-    cells = max((cells_of(head[index], one, wanted) for one in separators), key=len)
+    cells = max((cells_of(head[index], candidate, wanted) for candidate in separators), key=len)
     line, shown = above + index + 1, ", ".join(to_json(cell[:30]) for cell in cells[:8])
     if wanted.columns:
         return Refused(

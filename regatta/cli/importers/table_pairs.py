@@ -136,7 +136,7 @@ class Body:
         self._spaces = wanted.spaces or ("" if is_padded or layout.pads_quotes else "keep")
         self._is_spaced = all(type(name) is Quoted or has_one_space(name) for name in header[1:])
         self._had_space: bool | None = None
-        is_csv = layout.separator in ALWAYS_QUOTED or any(type(one) is Quoted for one in header)
+        is_csv = layout.separator in ALWAYS_QUOTED or any(type(title) is Quoted for title in header)
         self._quotes = wanted.quotes or ("csv" if is_csv else "")  # empty while it is undecided
         self._are_quotes_guessed = not self._quotes
         self._is_markdown = False
@@ -265,7 +265,9 @@ class Body:
     def _check_json(self, row: list[str]) -> None:
         """Raise Ambiguous if the separator split JSON in the key or the value."""
         columns = (column for column in (self._layout.key, self._layout.value) if column < len(row))
-        if not self._wanted.drops_extra_cells and any(divides_json(row, one) for one in columns):
+        if not self._wanted.drops_extra_cells and any(
+            divides_json(row, column) for column in columns
+        ):
             problem = "the separator splits what appears to be JSON in an unquoted cell"
             raise Ambiguous(f"line {self.line}: {problem}", DIVIDED)
 
@@ -397,7 +399,9 @@ class Body:
             if any(extra):
                 self._notes.count(EXTRA_CELLS, self)
         elif any(extra):
-            number, cell = next(one for one in enumerate(extra, layout.width + 1) if one[1])
+            number, cell = next(
+                numbered for numbered in enumerate(extra, layout.width + 1) if numbered[1]
+            )
             limit = "the header" if layout.header else f"the {layout.width} cells of other rows"
             raise self._refusal(f"cell {number} is beyond {limit}: {to_json(cell[:40])}", EXTRA)
         elif extra:
@@ -467,7 +471,7 @@ def described(layout: Layout, lines_above: int, wanted: ImportOptions) -> str:
     names += [""] * (layout.width - len(names))
     if wanted.is_whole_row:
         unused = [column for column in unused if not names[column]]
-    others = [to_json(names[one]) if names[one] else f"column {one + 1}" for one in unused]
+    others = [to_json(names[index]) if names[index] else f"column {index + 1}" for index in unused]
     if others:
         said.append(f"ignored: {', '.join(others):.200}")
     return "; ".join(said) + "."

@@ -74,7 +74,10 @@ def names_in(metadata: bytes) -> list[str]:
     width = (metadata[0] >> 6) + 1
     (count,) = numbers_in(metadata, 1, 1, width)
     offsets, start = numbers_in(metadata, 1 + width, count + 1, width), 1 + width * (count + 2)
-    return [part_of(metadata, start + one, end - one).decode() for one, end in pairwise(offsets)]
+    return [
+        part_of(metadata, start + offset, end - offset).decode()
+        for offset, end in pairwise(offsets)
+    ]
 
 
 def variant_json(data: bytes, names: Sequence[str]) -> str:
@@ -105,7 +108,10 @@ def members_of(data: bytes, names: Sequence[str]) -> dict[str, str]:
     (count,) = numbers_in(data, 1, 1, count_width)
     ids = numbers_in(data, 1 + count_width, count, id_width)
     items = items_of(data, 1 + count_width + count * id_width, count, header % 4 + 1)
-    return {names[one]: variant_json(item, names) for one, item in zip(ids, items, strict=True)}
+    return {
+        names[identifier]: variant_json(item, names)
+        for identifier, item in zip(ids, items, strict=True)
+    }
 
 
 def object_json(members: Mapping[str, str]) -> str:
@@ -117,7 +123,7 @@ def items_of(data: bytes, start: int, count: int, width: int) -> list[bytes]:
     """Return the values after a list of offsets. They may be in any order, but cannot overlap."""
     offsets = numbers_in(data, start, count + 1, width)
     ends, start = dict(pairwise(sorted(offsets))), start + (count + 1) * width
-    return [part_of(data, start + one, ends.pop(one) - one) for one in offsets[:-1]]
+    return [part_of(data, start + offset, ends.pop(offset) - offset) for offset in offsets[:-1]]
 
 
 def numbers_in(data: bytes, start: int, count: int, width: int) -> list[int]:

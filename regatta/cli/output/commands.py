@@ -58,7 +58,7 @@ def command_line(
     """
     from unicodedata import category  # most commands suggest nothing
 
-    is_text = all(readable(one).encode() == one for one in (key, prefix) if one)
+    is_text = all(readable(operand).encode() == operand for operand in (key, prefix) if operand)
     text_of: Callable[[bytes], str] = readable if is_text else escape
     all_flags = [
         *(() if is_text else ["--in=escaped"]),
@@ -68,7 +68,7 @@ def command_line(
     ]
     operands += (text_of(key),) if key else ()
     # The parser also takes typographic dashes for the start of a flag.
-    if any(one and category(one[0]) in ("Pd", "Sm") for one in operands):
+    if any(operand and category(operand[0]) in ("Pd", "Sm") for operand in operands):
         return shell_line([*command.split(), *all_flags, "--", *operands])
     return shell_line([*command.split(), *operands, *all_flags])
 

@@ -35,11 +35,11 @@ def event_of(changed: "Difference | HistoryChange") -> str:
 def text_lines(found: "Iterable[Difference]", *, keys_only: bool) -> Iterator[str]:
     """Yield the text lines for a terminal or for a pipe."""
     is_for_people = is_terminal()
-    for one in found:
+    for difference in found:
         if is_for_people:
-            yield from for_people(one, keys_only=keys_only)
+            yield from for_people(difference, keys_only=keys_only)
         else:
-            yield "\t".join([event_of(one), *columns(one, keys_only=keys_only)])
+            yield "\t".join([event_of(difference), *columns(difference, keys_only=keys_only)])
 
 
 def for_people(changed: "Difference | HistoryChange", *, keys_only: bool) -> Iterator[str]:
@@ -82,7 +82,7 @@ def difference_fields(difference: "Difference", *, keys_only: bool) -> dict[str,
 
 def print_objects(objects: Iterable[Mapping[str, object]], form: str) -> None:
     """Stream objects as a JSON array, or as JSON lines."""
-    lines = (to_json(one).encode() + b"\n" for one in objects)
+    lines = (to_json(item).encode() + b"\n" for item in objects)
     write(as_list(lines) if form == "json" else lines)
 
 

@@ -16,9 +16,11 @@ def as_text(status: "Status") -> str:
     head = f"node {status.id}, version {status.version}"
     errors = map(with_connection, status.errors)
     lines = [head, *(f"{label_of(error)}: {printable(error)}" for error in errors)]
-    for one in status.topic_problems:
-        text = printable(with_connection(f"topic {one.topic}: {one.message}", one.table))
-        lines.append(f"{'BLOCKED' if one.is_blocked else 'WARNING'}: {text}")
+    for problem in status.topic_problems:
+        text = printable(
+            with_connection(f"topic {problem.topic}: {problem.message}", problem.table)
+        )
+        lines.append(f"{'BLOCKED' if problem.is_blocked else 'WARNING'}: {text}")
     return "\n".join([*lines, *aligned(rows(status))])
 
 

@@ -128,7 +128,7 @@ class Supervised:
         """Kill the processes that this one has inherited from a dead supervisor."""
         while True:
             tree = Tree()
-            orphans = [one for one in tree.children if one.start_ticks >= self._start_ticks]
+            orphans = [child for child in tree.children if child.start_ticks >= self._start_ticks]
             if not orphans:
                 return
             for process in tree.walk(orphans):

@@ -113,7 +113,9 @@ class Supervisor:
             self._leftover_kill_s = min(self._leftover_kill_s, clock.monotonic() + control.grace_s)
         tree = Tree()
         found = tree.walk(child for child in tree.children if child not in self._notified)
-        self._notify([one for one in found if one not in self._notified], signal.SIGTERM)
+        self._notify(
+            [process for process in found if process not in self._notified], signal.SIGTERM
+        )
         return poll_s
 
     def _await_jobs(self) -> float:
@@ -148,10 +150,12 @@ class Supervisor:
     def _forward(self, number: int, has_reached_group: bool) -> None:
         """Forward a signal to the command, or a terminating signal to the whole tree."""
         tree = Tree().walk()
-        reached = {one for one in tree if has_reached_group and one.group == self._group}
+        reached = {
+            process for process in tree if has_reached_group and process.group == self._group
+        }
         if number not in control.TERMINATING:
-            tree = [one for one in tree if one.pid == self._pid]
-        missed = [one for one in tree if one not in reached]
+            tree = [process for process in tree if process.pid == self._pid]
+        missed = [process for process in tree if process not in reached]
         if number not in (*control.TERMINATING, signal.SIGHUP):
             for process in missed:
                 process.send(number)
@@ -159,7 +163,7 @@ class Supervisor:
         self._is_signalled = True
         if self._has_reported_jobs:  # the command has exited, but its work is incomplete
             self._code = -number
-        self._notified = {one for one in reached if not one.ignores(number)}
+        self._notified = {process for process in reached if not process.ignores(number)}
         self._notify(missed, number)
         for process in reached:
             process.resume()

@@ -154,7 +154,9 @@ def client_if_any(
     except CommandError as error:
         report.note(f"the backup is not compared with the cluster: {error}")
         return None
-    if not all(one.may_be_from(cluster) for backup in backups for one in backup.tables.values()):
+    if not all(
+        table.may_be_from(cluster) for backup in backups for table in backup.tables.values()
+    ):
         report.note("the backup is not compared with the cluster: it is from another one")
         return None
     return stack.enter_context(connected(options, found))

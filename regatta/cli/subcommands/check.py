@@ -146,21 +146,25 @@ class LogDirectory:
 
 def print_results(found: list[Contents], options: argparse.Namespace) -> int:
     """Print the result for each part, and return the exit code."""
-    logs = {one.node: open_log(one) for one in found if one.is_log}
+    logs = {directory.node: open_log(directory) for directory in found if directory.is_log}
     verdicts: list[Verdict] = []
     directories = []
-    for one in found:
+    for directory in found:
         # A damaged directory may have lost its node ID.
-        log = logs.get(one.node) if one.node else None
-        own = log_verdicts(logs[one.node]) if one.is_log else data_verdicts(one, log)
+        log = logs.get(directory.node) if directory.node else None
+        own = (
+            log_verdicts(logs[directory.node])
+            if directory.is_log
+            else data_verdicts(directory, log)
+        )
         if not results.is_json(options):
-            print_text(f"{printable(str(one.directory))}:")
+            print_text(f"{printable(str(directory.directory))}:")
             print_verdicts(own)
         parts = [verdict._asdict() for verdict in own]
-        directories.append({"directory": str(one.directory), "parts": parts})
+        directories.append({"directory": str(directory.directory), "parts": parts})
         verdicts += own
     problem = ""
-    if len({one.node for one in found if one.node}) > 1:
+    if len({directory.node for directory in found if directory.node}) > 1:
         problem = "these directories belong to different nodes"
     elif damaged_count := sum(bool(verdict.faults) for verdict in verdicts):
         problem = f"DAMAGED: {damaged_count} of {len(verdicts)} parts"
@@ -189,7 +193,7 @@ def log_verdicts(log: LogDirectory) -> list[Verdict]:
     files = Verdict("files", "", found.faults + noted)
     if not found.is_known:
         return [files]
-    entry_count = sum(end - first for one in log.groups.values() for first, end, _ in one.runs)
+    entry_count = sum(end - first for group in log.groups.values() for first, end, _ in group.runs)
     entries = f"{entry_count:,} in {len(log.groups):,} groups"
     return [
         files,
@@ -219,7 +223,7 @@ def data_verdicts(data: Contents, log: LogDirectory | None) -> list[Verdict]:
     tables = offline.tables_of(data)
     faults = offline.table_faults(data, tables)
     is_whole = log is not None and log.contents.is_known and not log.journal.faults
-    behind = {one.group: log_faults(one, log.groups) for one in tables if is_whole and log}
+    behind = {other.group: log_faults(other, log.groups) for other in tables if is_whole and log}
     catalogue = [
         *data.faults_in("roots", "records"),
         *offline.name_faults(data, tables),
@@ -231,11 +235,11 @@ def data_verdicts(data: Contents, log: LogDirectory | None) -> list[Verdict]:
         Verdict("catalogue", f"{len(named):,} tables", catalogue),
         *(
             Verdict(
-                f"table {table_name(one.name)}",
-                size_of(one, log),
-                faults[one.group] + behind.get(one.group, []),
+                f"table {table_name(table.name)}",
+                size_of(table, log),
+                faults[table.group] + behind.get(table.group, []),
             )
-            for one in named
+            for table in named
         ),
         Verdict("history", history_size(data), offline.history_faults(data, named)),
         Verdict("orphaned keys", "", offline.other_faults(data, named)),

@@ -31,7 +31,10 @@ def run(arguments: Sequence[str]) -> int:
         if options.format == "text":
             differences.print_lines(differences.text_lines(found, keys_only=keys_only))
         else:
-            objects = (differences.difference_fields(one, keys_only=keys_only) for one in found)
+            objects = (
+                differences.difference_fields(difference, keys_only=keys_only)
+                for difference in found
+            )
             differences.print_objects(objects, options.format)
     return SUCCESS
 

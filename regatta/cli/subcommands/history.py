@@ -53,16 +53,16 @@ def run(arguments: Sequence[str]) -> int:
         )
         if options.format != "text":
             objects = (
-                history_lines.as_object(one, changes.undo_revision, keys_only=keys_only)
-                for one in changes
+                history_lines.as_object(change, changes.undo_revision, keys_only=keys_only)
+                for change in changes
             )
             differences.print_objects(objects, options.format)
         elif is_terminal():
             show(changes, options)
         else:
             lines = (
-                history_lines.as_columns(one, changes.undo_revision, keys_only=keys_only)
-                for one in changes
+                history_lines.as_columns(other, changes.undo_revision, keys_only=keys_only)
+                for other in changes
             )
             differences.print_lines(lines)
         print_notice(f"regatta: {beginning(changes.status(), options.table)}")

@@ -98,7 +98,11 @@ def source_of(name: str) -> AbstractContextManager[Source]:
 def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
     """Make signals interrupt the block like Ctrl-C, then re-raise them to end the process."""
     received: list[int] = []
-    handled = [one for one in signals if signal.getsignal(one) != signal.SIG_IGN]
+    handled = [
+        signal_number
+        for signal_number in signals
+        if signal.getsignal(signal_number) != signal.SIG_IGN
+    ]
 
     def interrupt(number: int, _: object) -> None:
         # `timeout` sends its signal twice, and the second must not cut off the message.
@@ -106,13 +110,13 @@ def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
             received.append(number)
             raise KeyboardInterrupt
 
-    for one in handled:
-        signal.signal(one, interrupt)
+    for signal_number in handled:
+        signal.signal(signal_number, interrupt)
     try:
         yield
     finally:
-        for one in handled:
-            signal.signal(one, signal.SIG_DFL)
+        for handled_signal in handled:
+            signal.signal(handled_signal, signal.SIG_DFL)
         if received:
             signal.raise_signal(received[0])
 

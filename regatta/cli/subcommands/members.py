@@ -123,19 +123,19 @@ def print_members(members: "list[MemberStatus]") -> None:
     rows = [("ID", "ROLE", "STATE", "TABLES", "LEADS", "VERSION", "ADDRESS", "CLIENTS")]
     rows += [
         (
-            str(one.id),
-            role_of(one),
-            "up" if one.is_there else "down",
-            followed(one),
-            str(one.led_count),
-            *(one.version or "?", one.address or "?", one.client_url or "?"),
+            str(member.id),
+            role_of(member),
+            "up" if member.is_there else "down",
+            followed(member),
+            str(member.led_count),
+            *(member.version or "?", member.address or "?", member.client_url or "?"),
         )
-        for one in members
+        for member in members
     ]
     print_rows(rows)
-    for one in members:
-        if one.unfinished_count:
-            print_text(f"node {one.id}: {unfinished(one)}")
+    for member in members:
+        if member.unfinished_count:
+            print_text(f"node {member.id}: {unfinished(member)}")
 
 
 def role_of(member: "MemberStatus") -> str:
@@ -166,9 +166,9 @@ def how_to_start(members: "list[MemberStatus]", options: argparse.Namespace) -> 
     """Return instructions for starting the new node."""
     new_id = options.new_id if options.action == "replace" else options.id
     others = [
-        f"{one.id}={one.address}"
-        for one in members
-        if one.id != new_id and one.address not in ("", options.place)
+        f"{member.id}={member.address}"
+        for member in members
+        if member.id != new_id and member.address not in ("", options.place)
     ]
     return (
         f"\nStart node {new_id} with empty directories and the other nodes' flags, except for:\n"
@@ -182,10 +182,10 @@ def wait(membership: "Membership") -> "list[MemberStatus]":
     printed = ""
     while True:
         members = membership.list()
-        late = [one for one in members if one.unfinished_count or one.role == "leaving"]
+        late = [member for member in members if member.unfinished_count or member.role == "leaving"]
         if not late:
             return members
-        text = "; ".join(f"node {one.id}: {one.unfinished_count} pending" for one in late)
+        text = "; ".join(f"node {member.id}: {member.unfinished_count} pending" for member in late)
         if text != printed:
             print_notice(text)
         printed = text

@@ -148,11 +148,11 @@ def print_survivor(survivor: NodeData, node: int) -> None:
     rows = [("TABLE", "LAST ENTRY", "UNCONFIRMED")]
     rows += [
         (
-            table_name(one.name) or "(the catalogue)",
-            "MISSING" if one.is_missing else str(one.last),
-            str(one.unconfirmed or ""),
+            table_name(table.name) or "(the catalogue)",
+            "MISSING" if table.is_missing else str(table.last),
+            str(table.unconfirmed or ""),
         )
-        for one in survivor.tables
+        for table in survivor.tables
     ]
     print_rows(rows)
     print_text(
@@ -166,12 +166,12 @@ def survivor_fields(survivor: NodeData, node: int) -> dict[str, object]:
     """Return the JSON fields for what a node has. The catalogue's name is empty."""
     tables = [
         {
-            "name": one.name.decode(errors="backslashreplace"),
-            "last_index": one.last,
-            "unconfirmed_count": one.unconfirmed,
-            "is_missing": one.is_missing,
+            "name": table.name.decode(errors="backslashreplace"),
+            "last_index": table.last,
+            "unconfirmed_count": table.unconfirmed,
+            "is_missing": table.is_missing,
         }
-        for one in survivor.tables
+        for table in survivor.tables
     ]
     return {"id": node, "voters": survivor.voters, "tables": tables}
 
@@ -179,7 +179,7 @@ def survivor_fields(survivor: NodeData, node: int) -> dict[str, object]:
 def check_lost(survivor: NodeData, settings: RaftSettings, options: argparse.Namespace) -> None:
     """Raise StartError if the old cluster may still work, or this node lacks data."""
     node, voters = settings.node_id, survivor.voters
-    if not voters or any(one.is_missing for one in survivor.tables if not one.name):
+    if not voters or any(table.is_missing for table in survivor.tables if not table.name):
         raise StartError(f"node {node} has no cluster data yet", "Recover from another node.")
     if set(voters) == {node}:
         raise StartError(f"node {node} is already the only voter: start it normally", usage=True)
@@ -196,7 +196,7 @@ def check_lost(survivor: NodeData, settings: RaftSettings, options: argparse.Nam
             f"Nodes {listed(reachable)} are reachable: stop them permanently, or clients may read "
             "stale data from them."
         )
-    missing = [table_name(one.name) for one in survivor.tables if one.is_missing]
+    missing = [table_name(other.name) for other in survivor.tables if other.is_missing]
     if missing and not options.accept_missing_tables:
         raise StartError(
             f"node {node} has not yet received these tables: {', '.join(missing)}",
@@ -208,7 +208,11 @@ def check_lost(survivor: NodeData, settings: RaftSettings, options: argparse.Nam
 def addresses(survivor: NodeData, settings: RaftSettings) -> dict[int, Address]:
     """Return the last known addresses of the other nodes."""
     found = dict(settings.initial_members)
-    found |= {one.id: parse_address(one.address) for one in survivor.members.members if one.address}
+    found |= {
+        member.id: parse_address(member.address)
+        for member in survivor.members.members
+        if member.address
+    }
     found.pop(settings.node_id, None)
     return found
 

@@ -186,7 +186,7 @@ def parser() -> Parser:
     parsers["promote"].add_alias("-y", "--yes")
     for name in ("rewind", "adopt"):
         rewinding.add_arguments(parsers[name])
-    for one in parsers.values():
-        results.add_flag(one)
-        target.add_flags(one)
+    for action in parsers.values():
+        results.add_flag(action)
+        target.add_flags(action)
     return root

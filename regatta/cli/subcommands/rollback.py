@@ -155,8 +155,8 @@ def changed_count(rollback: "Rollback") -> int:
 
 def preview_lines(preview: "Rollback") -> Iterator[str]:
     """Yield the first differences and the numbers of keys."""
-    for one in preview.differences:
-        yield from differences.for_people(one, keys_only=False)
+    for difference in preview.differences:
+        yield from differences.for_people(difference, keys_only=False)
     if (more_count := changed_count(preview) - len(preview.differences)) > 0:
         yield f"and {counted(more_count, 'more key')}"
     counts = counts_text(preview, "to create", "to change", "to delete")
@@ -177,7 +177,8 @@ def print_result(rollback: "Rollback", form: str) -> None:
     """Print what a rollback has written, or else what it would write."""
     if form != "text":
         listed = [
-            differences.difference_fields(one, keys_only=False) for one in rollback.differences
+            differences.difference_fields(difference, keys_only=False)
+            for difference in rollback.differences
         ]
         print_text(to_json(rollback._asdict() | {"differences": listed, "locks": rollback.locks}))
     elif rollback.written_revision:

@@ -43,8 +43,8 @@ def run(arguments: Sequence[str]) -> int:
     with connected(options, found) as client:
         if options.all:
             nodes = health.check_all(client, found)
-            results.print_result(options, [one._asdict() for one in nodes], health.as_text(nodes))
-            return FAILED if any(one.problems for one in nodes) else SUCCESS
+            results.print_result(options, [node._asdict() for node in nodes], health.as_text(nodes))
+            return FAILED if any(other.problems for other in nodes) else SUCCESS
         print_text(show(client.status()))
     return SUCCESS
 
@@ -75,7 +75,7 @@ def watch(
 def as_json(status: "Status") -> str:
     """Return the node's full status as one line of JSON."""
     tables = {name: table._asdict() for name, table in status.tables.items()}
-    problems = [one._asdict() for one in status.topic_problems]
+    problems = [problem._asdict() for problem in status.topic_problems]
     return to_json(status._asdict() | {"tables": tables, "topic_problems": problems})
 
 

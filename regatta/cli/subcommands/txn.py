@@ -57,10 +57,10 @@ def run(arguments: Sequence[str]) -> int:
             otherwise=map(operation, asked.otherwise),
         )
     pairs = [pair for result in done.results for pair in result.pairs]
-    names = {one.name for one in (asked.then if done.succeeded else asked.otherwise)}
+    names = {step.name for step in (asked.then if done.succeeded else asked.otherwise)}
     if results.is_json(options) and names - {"get"}:
         # Scripts take each item for the result of a get, so the revision is an item only without.
-        items = [field("key", one.key) | version_fields(one) for one in pairs]
+        items = [field("key", pair.key) | version_fields(pair) for pair in pairs]
         items = items if "get" in names else [{}]
         results.print_result(options, [item | {"revision": done.revision} for item in items])
     else:

@@ -103,7 +103,7 @@ class Directory:
                     self._check_file(path, status)
                     yield path, stamp_of(status)
                     continue
-                if any(is_inside(one, place) for one in places):
+                if any(is_inside(other, place) for other in places):
                     raise self._refusal(path, "is a symbolic link that forms a loop")
                 visits[place] += 1
                 if visits[place] > visits_max:

@@ -33,7 +33,7 @@ def check_access(table: Table, plan: SyncPlan) -> None:
     if not writing.fits_transaction(plan):
         writing.check_writable(table)
         return
-    keys = (one.key for one in plan.differences())
+    keys = (difference.key for difference in plan.differences())
     while some := list(islice(keys, request_keys_max)):
         writing.check_writable(table, some)
 

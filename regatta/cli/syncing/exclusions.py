@@ -26,9 +26,9 @@ class Exclusions(NamedTuple):
         if not self.patterns:
             return False
         names = path.split(b"/")
-        for one in reversed(self.patterns):
-            if (is_directory or not one.only_directories) and one.matches(names):
-                return not one.is_negated
+        for pattern in reversed(self.patterns):
+            if (is_directory or not pattern.only_directories) and pattern.matches(names):
+                return not pattern.is_negated
         return False
 
     def has_file(self, path: bytes) -> bool:
@@ -49,10 +49,10 @@ class Exclusions(NamedTuple):
             names = path.split(b"/")[1:]
             starts += (names[first:] for first in range(len(names)))
         starts.sort(key=len, reverse=True)
-        for one in self.patterns:
-            written = one.text.removeprefix(b"!") if one.is_negated else one.text
+        for pattern in self.patterns:
+            written = pattern.text.removeprefix(b"!") if pattern.is_negated else pattern.text
             names = [name for name in written.split(b"/") if name not in (b"", b".")]
             start = next((start for start in starts if names[: len(start)] == start), names)
             if len(start) < len(names) and not os.path.lexists(os.path.join(directory, *start)):
-                meant = b"/".join([b"!" * one.is_negated, *names[len(start) :]])
-                yield one, meant + b"/" * one.only_directories
+                meant = b"/".join([b"!" * pattern.is_negated, *names[len(start) :]])
+                yield pattern, meant + b"/" * pattern.only_directories

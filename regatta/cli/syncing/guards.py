@@ -57,7 +57,10 @@ def checks_of(plan: SyncPlan) -> Iterator[tuple[list[RevisionCheck], bool]]:
             if plan.scope.deletes and (checks := complete_guard(ranges, selected)) is not None:
                 yield checks, True
             yield no_later_write(ranges, selected), not selected
-    written = {one.key: one.before.mod_revision if one.before else 0 for one in plan.differences()}
+    written = {
+        difference.key: difference.before.mod_revision if difference.before else 0
+        for difference in plan.differences()
+    }
     yield same_revisions(written), False
 
 

@@ -32,14 +32,14 @@ def report(sync: Sync, options: argparse.Namespace) -> None:
 def print_differences(sync: Sync, options: argparse.Namespace, undo: str | None) -> None:
     """Print the differences in the format that the flags select."""
     found = itertools.chain.from_iterable(plan.differences() for plan in sync.plans)
-    objects = (json_fields(one, keys_only=options.keys) for one in found)
+    objects = (json_fields(difference, keys_only=options.keys) for difference in found)
     if options.format == "text":
         differences.print_lines(differences.text_lines(found, keys_only=options.keys))
     elif options.format == "jsonl":
         differences.print_objects(objects, options.format)
     else:
         head = to_json(result_fields(sync) | {"undo": undo, "differences": None})
-        listed = as_list(to_json(one).encode() + b"\n" for one in objects)
+        listed = as_list(to_json(item).encode() + b"\n" for item in objects)
         write(itertools.chain([head.removesuffix("null}").encode()], listed, [b"}\n"]))
 
 

@@ -54,7 +54,9 @@ def repair(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep:
         return step
     with denial_explained():  # the rollback of this many keys is staged
         check_writable(table)
-    undo.protect(prefix=plan.scope.prefix, keys=[one.key for one in plan.differences()])
+    undo.protect(
+        prefix=plan.scope.prefix, keys=[difference.key for difference in plan.differences()]
+    )
     revisions = [revision for batch in batches(plan) for revision in write_batch(table, batch)]
     return SyncStep(revisions[-1], revisions[0] - 1, is_isolated=False, is_split=True)
 
@@ -64,14 +66,14 @@ def batches(plan: SyncPlan) -> Iterator[list[Put | Delete]]:
     batch: list[Put | Delete] = []
     batch_bytes = 0
     for kind in Delete, Put:
-        for one in map(operation, plan.differences()):
-            if not isinstance(one, kind):
+        for step in map(operation, plan.differences()):
+            if not isinstance(step, kind):
                 continue
-            size = encoded_size([one])
+            size = encoded_size([step])
             if batch_bytes + size > txn_bytes_max or len(batch) == limits.txn_operations_max:
                 yield batch
                 batch, batch_bytes = [], 0
-            batch.append(one)
+            batch.append(step)
             batch_bytes += size
     yield batch
 
@@ -112,11 +114,13 @@ def transact(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep | None:
     """Write a plan with the strictest guard that fits. Return None if it is too large for any."""
     if is_too_large(plan):
         return None
-    operations = [operation(one) for one in plan.differences()]
+    operations = [operation(difference) for difference in plan.differences()]
     for guard in guards_of(plan):
         if not fits(guard, operations):
             continue
-        undo.protect(prefix=plan.scope.prefix, keys=[one.key for one in plan.differences()])
+        undo.protect(
+            prefix=plan.scope.prefix, keys=[difference.key for difference in plan.differences()]
+        )
         try:
             done = table.txn(when=guard.conditions, then=operations)
         except (InvalidArgument, ResourceExhausted) as error:
@@ -138,7 +142,7 @@ def fits_transaction(plan: SyncPlan) -> bool:
     """Return whether a node with the default limits accepts a plan as one transaction."""
     if is_too_large(plan):
         return False
-    operations = [operation(one) for one in plan.differences()]
+    operations = [operation(difference) for difference in plan.differences()]
     return any(fits(guard, operations) for guard in guards_of(plan))
 
 
@@ -152,7 +156,7 @@ def fits(guard: TxnGuard, operations: list[Put | Delete]) -> bool:
 
 def encoded_size(parts: Iterable[Condition | Put | Delete]) -> int:
     """Return an upper bound for the bytes that these parts take in a request."""
-    return sum(one.to_message().ByteSize() + field_bytes_max for one in parts)
+    return sum(part.to_message().ByteSize() + field_bytes_max for part in parts)
 
 
 def stage(table: Table, plan: SyncPlan, undo: UndoGuard) -> SyncStep:
@@ -190,7 +194,7 @@ def check_is_still_empty(table: Table, plan: SyncPlan) -> None:
     with suppress(NotFound):  # the table is hidden until the commit, or until someone writes to it
         catch_up(table, plan.start)
         found = table.scan(prefix=plan.scope.prefix, keys_only=True, linearizable=True)
-        if any(plan.selects(one.key) for one in found):
+        if any(plan.selects(pair.key) for pair in found):
             raise Aborted(CONFLICT)
 
 
@@ -206,6 +210,6 @@ def may_be_mixed(table: Table, plan: SyncPlan, step: SyncStep) -> bool:
         others = table.diff(
             plan.revision, step.previous_revision, prefix=plan.scope.prefix, keys_only=True
         )
-        return any(plan.selects(one.key) for one in others)
+        return any(plan.selects(other.key) for other in others)
     except RegattaError:  # the history may be off
         return True

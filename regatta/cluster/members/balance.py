@@ -44,7 +44,7 @@ class Balance:
         steady = self._steady(now_s).intersection(voters)
         if not steady or self._own not in voters:
             return
-        replicas = [one for one in self._driver.handler.replicas if one.id != META_GROUP]
+        replicas = [other for other in self._driver.handler.replicas if other.id != META_GROUP]
         counts = Counter(replica.core.leader for replica in replicas)
         share = len(replicas) / (len(steady) + 1)
         excess = math.ceil(counts[self._own] - share * (1 + slack_share) - 1)

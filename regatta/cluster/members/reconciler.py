@@ -265,7 +265,7 @@ class Reconciler:
                 self._check_own_service()
                 self._reconcile_groups()
                 self._balance.rebalance(
-                    [one.id for one in self.members if one.role == Member.VOTER]
+                    [member.id for member in self.members if member.role == Member.VOTER]
                 )
                 if self._catalogue.leads and not self._catalogue.failure:
                     await self._replace(self._updated_record())
@@ -315,7 +315,9 @@ class Reconciler:
         return {
             node
             for node in leaving
-            if any(is_in(node, one) for one in self._unreconciled if one.id != META_GROUP)
+            if any(
+                is_in(node, replica) for replica in self._unreconciled if replica.id != META_GROUP
+            )
         }
 
     def _reconcile(self, replica: Replica, desired: DesiredMembers) -> str:

@@ -73,9 +73,11 @@ def inspect_node(stores: Stores) -> NodeData:
     with ReadSnapshot(stores.data) as snapshot:
         tables += [table for table in snapshot.groups(hidden=True) if table.group != META_GROUP]
         latest = read(snapshot.members()).members
-    members.members.extend([one for one in latest.members if find(members, one.id) is None])
+    members.members.extend(
+        [member for member in latest.members if find(members, member.id) is None]
+    )
     kept = [local_table(table, states.get(table.group, GroupState(0)), log) for table in tables]
-    return NodeData(needed_voters(tables, log), members, sorted(kept, key=lambda one: one.name))
+    return NodeData(needed_voters(tables, log), members, sorted(kept, key=lambda table: table.name))
 
 
 def needed_voters(tables: list[TableState], log: RaftLog) -> tuple[int, ...]:
@@ -84,7 +86,7 @@ def needed_voters(tables: list[TableState], log: RaftLog) -> tuple[int, ...]:
     voters = states.get(META_GROUP, ConfState()).voters
     if len(voters) != 1:
         return voters
-    found = {node for one in states.values() for node in (*one.voters, *one.voters_outgoing)}
+    found = {node for state in states.values() for node in (*state.voters, *state.voters_outgoing)}
     return tuple(sorted(found.union(*(added_voters(table, log) for table in tables))))
 
 
@@ -162,7 +164,7 @@ def lost_revisions(
     Those tables began above the revision floor that this node knows, and stayed below the new one.
     """
     # A cluster gets its ID when a follower first connects. Followed tables keep their revisions.
-    tables = [one for one in snapshot.groups(hidden=True) if one.name]
+    tables = [group for group in snapshot.groups(hidden=True) if group.name]
     if not any(cluster) or any(table.meta.upstream for table in tables):
         return None
     lost = role_record.lost_revisions(role_record.read(snapshot.cluster_role()), cluster, recovered)
@@ -186,7 +188,9 @@ def skip_lost_revisions(stores: Stores, lost_end: int, floor_of: FloorOf) -> Non
     """
     with ReadSnapshot(stores.data) as snapshot:
         tables = [
-            one for one in snapshot.groups(hidden=True) if one.name and one.meta.upstream is None
+            group
+            for group in snapshot.groups(hidden=True)
+            if group.name and group.meta.upstream is None
         ]
         _, deleted_revision = snapshot.counters()
     raised = []

@@ -120,9 +120,9 @@ class PermissionCheck:
     def _objection(self) -> str:
         """Return the known reason why the node must not join, or "" if there is none."""
         problems = list(self._problems.values())
-        if any(isinstance(one, OwnRemovalError) for one in problems):
+        if any(isinstance(problem, OwnRemovalError) for problem in problems):
             return ""  # the transport detects the removal again and stops the node
-        refusals = (str(one) for one in problems if isinstance(one, LostStateError))
+        refusals = (str(problem) for problem in problems if isinstance(problem, LostStateError))
         if refusal := next(refusals, ""):
             return refusal
         if self._begins_cluster and self._known.newer_caller and self._have_all_responded:
@@ -138,7 +138,9 @@ class PermissionCheck:
                 "back to the copy, stop all other nodes, and restart this one"
             )
         members = self._known.directories
-        missing = {node: one for node, one in self._problems.items() if one and node in members}
+        missing = {
+            node: problem for node, problem in self._problems.items() if problem and node in members
+        }
         if self._state is not Directories.COPIED or not missing:
             return ""
         node, problem = next(iter(missing.items()))

@@ -118,7 +118,10 @@ class Link:
         if host_port == self._current:
             return False
         if has_moved or not (self.is_open or host_port in self._addresses):
-            self._addresses = [host_port, *(one for one in self._addresses if one != host_port)]
+            self._addresses = [
+                host_port,
+                *(other for other in self._addresses if other != host_port),
+            ]
             self._disconnect()  # the connection is to the member's previous process
             self._reconnect()
         return has_moved

@@ -103,7 +103,7 @@ class Transport:
         link = self.links[node]
         link.pump()
         self.closed_links.append(link)
-        self.links = {other: one for other, one in self.links.items() if other != node}
+        self.links = {other: kept for other, kept in self.links.items() if other != node}
         self._requests.pop(node).close()
         for connections in (self._inbound, self._inbound_requests):
             if node in connections:

@@ -64,7 +64,7 @@ class Conditions:
         if not self._is_reachable(node):
             return "it is unreachable"
         said = self._reported[node]
-        deaf_to = [one for one in said.unheard if self._calls(one)]
+        deaf_to = [other for other in said.unheard if self._calls(other)]
         if deaf_to:
             callers = f"nodes {listed(deaf_to)}" if len(deaf_to) > 1 else f"node {deaf_to[0]}"
             return f"{callers} cannot connect to it"

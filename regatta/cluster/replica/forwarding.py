@@ -124,11 +124,14 @@ class WriteForwarder:
             entries = take_new(entries, replica.taken)
             if not entries:
                 return []
-            size, work_us = sum(len(one.data) for one in entries), sum(one.index for one in entries)
+            size, work_us = (
+                sum(len(entry.data) for entry in entries),
+                sum(other.index for other in entries),
+            )
             try:
                 self._reserve(replica, size, work_us, len(entries))
-                writes = [RemoteWrite(one.data, one.index) for one in entries]
-                core.propose_batch([one.data for one in entries])
+                writes = [RemoteWrite(entry.data, entry.index) for entry in entries]
+                core.propose_batch([entry.data for entry in entries])
             except ProposalDropped:
                 replica.dropped_proposal_count += len(entries)
             except RegattaError as error:
@@ -149,7 +152,9 @@ class WriteForwarder:
         if not message.context:
             replica.proposed.extend(writes)
             return []
-        details = b"".join(one.data for one in message.entries[-1:] if not has_waiter(one.data))
+        details = b"".join(
+            entry.data for entry in message.entries[-1:] if not has_waiter(entry.data)
+        )
         error = received_error(message.context[0], message.context[1:].decode(), details)
         error.outcome = Outcome.NOT_APPLIED  # the writes are in no log
         for write in writes:

@@ -18,7 +18,7 @@ class LogHolds:
 
     def remove(self, index: int) -> None:
         """Remove one hold at *index*, if there is any."""
-        if hold := next((one for one in self._holds if one[0] == index), None):
+        if hold := next((hold for hold in self._holds if hold[0] == index), None):
             self._holds.remove(hold)
 
     def limit(self, target: int) -> int:

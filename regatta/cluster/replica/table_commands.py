@@ -69,23 +69,23 @@ def sources_of(
     """
     return [
         Command.Source(
-            topic=one.topic,
-            partition=one.partition,
-            previous=one.next if is_conditional else 0,
-            next=one.next,
-            applied=one.applied,
-            skipped=one.skipped,
-            topic_id=one.topic_id,
-            leader_epoch=one.leader_epoch if one.leader_epoch >= 0 else None,
-            complete_ms=one.complete_ms,
-            ttl_ms=one.ttl_ms,
-            settings=one.settings,
-            decoding=Command.Source.Decoding.Name(one.decoding),
-            source_table=one.source_table,
-            gap_revision=one.gap_revision,
-            gap_end=one.gap_end,
-            loss_revision=one.loss_revision,
-            needs_refill=one.needs_refill,
+            topic=position.topic,
+            partition=position.partition,
+            previous=position.next if is_conditional else 0,
+            next=position.next,
+            applied=position.applied,
+            skipped=position.skipped,
+            topic_id=position.topic_id,
+            leader_epoch=position.leader_epoch if position.leader_epoch >= 0 else None,
+            complete_ms=position.complete_ms,
+            ttl_ms=position.ttl_ms,
+            settings=position.settings,
+            decoding=Command.Source.Decoding.Name(position.decoding),
+            source_table=position.source_table,
+            gap_revision=position.gap_revision,
+            gap_end=position.gap_end,
+            loss_revision=position.loss_revision,
+            needs_refill=position.needs_refill,
         )
-        for one in positions
+        for position in positions
     ]

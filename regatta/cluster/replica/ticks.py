@@ -301,9 +301,9 @@ class Ticker:
         """Transfer all groups that this node leads, and return them; see LeadershipTransfer."""
         attempt, hand_over = self._handler.attempt, self.leadership_transfer.hand_over
         led = [
-            one
-            for one in self._handler.replicas
-            if one.leads and attempt(one, partial(hand_over, one, only_ready=only_ready))
+            other
+            for other in self._handler.replicas
+            if other.leads and attempt(other, partial(hand_over, other, only_ready=only_ready))
         ]
         for replica in led:
             self._handler.schedule(replica)

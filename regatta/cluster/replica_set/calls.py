@@ -30,7 +30,9 @@ class ReplicaSetClient:
     ) -> Responses:
         """Send a request to all ordinals at once; by default, ask for their states."""
         ordinals = range(len(self.replicas.addresses))
-        calls = (self.ask(one, request or ReplicaSetRequest(), timeout_s) for one in ordinals)
+        calls = (
+            self.ask(ordinal, request or ReplicaSetRequest(), timeout_s) for ordinal in ordinals
+        )
         return dict(enumerate(await asyncio.gather(*calls)))
 
     async def ask(

@@ -34,7 +34,7 @@ async def obtain_id(
     """
     while True:
         responses = await client.ask_all()
-        responses = {other: one for other, one in responses.items() if other != ordinal}
+        responses = {other: result for other, result in responses.items() if other != ordinal}
         having_data = in_state(responses, ReplicaSetResponse.WAITING, ReplicaSetResponse.RUNNING)
         if responder.may_create and not having_data:
             return FOUNDER_ID, Record()
@@ -55,7 +55,9 @@ async def obtain_id(
 
 def reason_to_wait(client: ReplicaSetClient, responses: Responses, ordinal: int) -> str:
     """Return why this node cannot ask to join, given the other nodes' *responses*, or ""."""
-    if blocks := [one.replicas for one in responses.values() if 0 < one.replicas <= ordinal]:
+    if blocks := [
+        response.replicas for response in responses.values() if 0 < response.replicas <= ordinal
+    ]:
         return scaled_down(min(blocks))
     if having_members(responses):
         return ""

@@ -76,7 +76,7 @@ def unfinished(client: ReplicaSetClient, responses: Responses, count: int) -> st
     latest = newest(responses)
     if not latest.members_as_of:
         problem = f" ({client.problem_at(0, responses[0])})" if responses[0].problem else ""
-        if all(responses[one].state == ReplicaSetResponse.EMPTY for one in range(count)):
+        if all(responses[number].state == ReplicaSetResponse.EMPTY for number in range(count)):
             problem = ", and the remaining replicas have no data"
         return f"no member of the cluster responds{problem}"
     excess = [member.id for member in members_from(latest.members, client.replicas, count)]

@@ -99,7 +99,8 @@ class EtcdSource:
         for at in range(0, len(lease_ids), calls_together_max):
             some = lease_ids[at : at + calls_together_max]
             calls = [
-                ask(rpc_pb2.LeaseTimeToLiveRequest(ID=one), metadata=self._metadata) for one in some
+                ask(rpc_pb2.LeaseTimeToLiveRequest(ID=lease), metadata=self._metadata)
+                for lease in some
             ]
             for lease, call in zip(some, calls, strict=True):
                 has_failed = call.exception() is not None  # a single call retries, or explains

@@ -31,8 +31,8 @@ class ContentHash:
 def stored_content(table: Table, revision: int, progress: Callable[[int], None]) -> ContentHash:
     """Read a table at a revision, and report the number of keys so far. Raises RegattaError."""
     content = ContentHash()
-    for one in table.scan(at=revision):
-        content.add(one.key, one.value, one.create_revision, one.mod_revision)
+    for pair in table.scan(at=revision):
+        content.add(pair.key, pair.value, pair.create_revision, pair.mod_revision)
         if not content.key_count % 1000:
             progress(content.key_count)
     return content

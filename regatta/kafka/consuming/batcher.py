@@ -246,10 +246,10 @@ class Batcher:
 
     def _note_skips(self, skips: Sequence[Skip], reasons: Mapping[tuple[int, int], str]) -> None:
         lines = []
-        for one in skips:
-            self._topics[one.topic].skipped_count += 1
-            place = one.partition, one.offset
-            lines.append((one.topic, *place, reasons.get(place, one.reason)))
+        for skip in skips:
+            self._topics[skip.topic].skipped_count += 1
+            place = skip.partition, skip.offset
+            lines.append((skip.topic, *place, reasons.get(place, skip.reason)))
         log_skips(lines)
 
     def propose_positions(self, topics: Iterable[Topic]) -> None:

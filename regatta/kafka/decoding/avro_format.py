@@ -88,7 +88,9 @@ def only(record: AvroType, names: Sequence[str]) -> AvroType:
     """Return a reader that skips all but some fields of a record."""
     if not record.parts:  # an enum
         return record
-    return AvroType("record", [one if one in names else None for one in record.names], record.parts)
+    return AvroType(
+        "record", [name if name in names else None for name in record.names], record.parts
+    )
 
 
 class Types:
@@ -117,12 +119,12 @@ class Types:
         if isinstance(schema, str):
             return AvroType(schema) if schema in PRIMITIVES else self._named(schema, namespace)
         if isinstance(schema, list):
-            return AvroType("union", parts=[self.of(one, namespace) for one in schema])
+            return AvroType("union", parts=[self.of(branch, namespace) for branch in schema])
         kind = schema["type"]
         if kind in PRIMITIVES:
             return AvroType(kind, convert=converter(schema, ""))
         if kind in ("array", "map"):
-            return AvroType(kind, parts=[self.of(one, namespace) for one in parts_of(schema)])
+            return AvroType(kind, parts=[self.of(part, namespace) for part in parts_of(schema)])
         if kind in NAMED:
             return self._defined(schema, full_name(schema, namespace))
         return self.of(kind, namespace)
@@ -140,7 +142,7 @@ class Types:
             found = AvroType(kind, names, (), schema["size"] if kind == "fixed" else 0, convert)
             self._built[id(schema)] = found  # first, since a record may contain itself
             namespace = name.rpartition(".")[0]
-            found.parts.extend([self.of(one, namespace) for one in parts_of(schema)])
+            found.parts.extend([self.of(part, namespace) for part in parts_of(schema)])
         return self._built[id(schema)]
 
 

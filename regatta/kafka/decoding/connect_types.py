@@ -23,13 +23,13 @@ def logical_converter(name: Any, parameters: Any) -> Convert | None:
     """Return the converter for a logical type, or None if its values need none."""
     if name == DECIMAL and (scale := scale_of(parameters)) is not None:
         # With decimal.format=NUMERIC it is a number already.
-        return lambda one: scalars.decimal(data, scale) if (data := bytes_of(one)) else one
+        return lambda datum: scalars.decimal(data, scale) if (data := bytes_of(datum)) else datum
     if name == scalars.VARIABLE_DECIMAL:
         return variable_decimal
     if name == VARIANT:
         return encoded_variant
     if isinstance(name, str) and (convert := TIMES.get(name)):
-        return lambda one: convert(one) if type(one) is int else one
+        return lambda datum: convert(datum) if type(datum) is int else datum
     return None
 
 
@@ -71,7 +71,7 @@ def array_converter(item: Convert | None) -> Convert | None:
     """Return the converter for an array, given that of its items."""
     if item is None:
         return None
-    return lambda items: [item(one) for one in items] if isinstance(items, list) else items
+    return lambda items: [item(element) for element in items] if isinstance(items, list) else items
 
 
 def object_converter(
@@ -87,7 +87,7 @@ def object_converter(
                     content[name] = convert(value)
             if others:
                 content |= {
-                    name: others(one) for name, one in content.items() if name not in fields
+                    name: others(value) for name, value in content.items() if name not in fields
                 }
         return content
 

@@ -115,8 +115,10 @@ def converter(schema: Any) -> Convert | None:
     if schema.get("type") == "map":
         return map_converter(converter(schema.get("keys")), converter(schema.get("values")))
     fields = schema.get("fields")
-    named = [one for one in fields if isinstance(one, dict)] if isinstance(fields, list) else []
-    return object_converter({str(one.get("field")): converter(one) for one in named})
+    named = (
+        [field for field in fields if isinstance(field, dict)] if isinstance(fields, list) else []
+    )
+    return object_converter({str(entry.get("field")): converter(entry) for entry in named})
 
 
 def map_converter(of_key: Convert | None, of_value: Convert | None) -> Convert | None:
@@ -128,9 +130,9 @@ def map_converter(of_key: Convert | None, of_value: Convert | None) -> Convert |
 
     def convert(entries: Any) -> Any:
         if isinstance(entries, dict):
-            return {name: value(one) for name, one in entries.items()}
+            return {name: value(entry) for name, entry in entries.items()}
         if isinstance(entries, list) and all(
-            type(one) is list and len(one) == 2 for one in entries
+            type(item) is list and len(item) == 2 for item in entries
         ):
             return [[key(first), value(second)] for first, second in entries]
         return entries

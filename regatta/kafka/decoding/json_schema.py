@@ -46,19 +46,22 @@ class SchemaConverters:
         if title != VARIANT and (
             convert := logical_converter(title, schema.get("connect.parameters"))
         ):
-            return lambda one: changed(one, convert(one))
+            return lambda datum: changed(datum, convert(datum))
         if members := schema.get("oneOf") or schema.get("anyOf"):
             return self._of_union(members)
         if "items" in schema:
             return array_converter(self.of(schema["items"]))
-        fields = {name: self.of(one) for name, one in schema.get("properties", {}).items()}
+        fields = {
+            name: self.of(property_schema)
+            for name, property_schema in schema.get("properties", {}).items()
+        }
         return object_converter(fields, self.of(schema.get("additionalProperties")))
 
     def _of_reference(self, reference: str) -> Convert:
         if reference not in self._referred:
             self._referred[reference] = None  # first, since a part may contain itself
             self._referred[reference] = self.of(self._target(reference))
-        return lambda one: convert(one) if (convert := self._referred[reference]) else one
+        return lambda datum: convert(datum) if (convert := self._referred[reference]) else datum
 
     def _target(self, reference: str) -> Any:
         """Return the part that a reference names, or None if it is in another schema."""
@@ -72,16 +75,20 @@ class SchemaConverters:
 
     def _of_union(self, members: list[Any]) -> Convert | None:
         """Return a converter for the values that fit only one member."""
-        members = [one for one in members if isinstance(one, dict) and one.get("type") != "null"]
+        members = [
+            member
+            for member in members
+            if isinstance(member, dict) and member.get("type") != "null"
+        ]
         if len(members) == 1:
             return self.of(members[0])
-        kinds = [KINDS.get(str(one.get("type"))) for one in members]
+        kinds = [KINDS.get(str(member.get("type"))) for member in members]
         by_kind = {
             kind: convert
-            for kind, one in zip(kinds, members, strict=True)
-            if kinds.count(kind) == 1 and (convert := self.of(one))
+            for kind, member in zip(kinds, members, strict=True)
+            if kinds.count(kind) == 1 and (convert := self.of(member))
         }
-        return lambda one: by_kind[type(one)](one) if type(one) in by_kind else one
+        return lambda datum: by_kind[type(datum)](datum) if type(datum) in by_kind else datum
 
 
 def changed(old: Any, new: Any) -> Any:

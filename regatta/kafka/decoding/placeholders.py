@@ -39,18 +39,18 @@ class Placeholders:
         texts = [text, b64encode(placeholder).decode(), as_uuid, to_json(as_map).decode()]
         numbers = [byte - 256 if byte > 127 else byte for byte in placeholder]
         singles = [*texts, placeholder, as_map]
-        known = [*singles, *[[one] for one in singles], numbers]
+        known = [*singles, *[[single] for single in singles], numbers]
         # Version 0.8 knew only the default, and neither binary.handling.mode nor Protobuf's maps.
-        self._old = {to_json(one) for one in known} if placeholder == PLACEHOLDER else set()
+        self._old = {to_json(value) for value in known} if placeholder == PLACEHOLDER else set()
         texts += [placeholder.hex(), urlsafe_b64encode(placeholder).decode()]
         forms = [*known, *texts, [{"key": text, "value": text}]]
         self._texts = frozenset(texts)
         self._lengths = frozenset(map(len, texts))
         self._length_min = min(self._lengths)
-        self._others = [one for one in forms if not isinstance(one, str)]
+        self._others = [form for form in forms if not isinstance(form, str)]
         self._sizes = frozenset(map(len, self._others))
-        self._as_json = {to_json(one) for one in forms}
-        self._in_key = [one.encode() for one in texts]
+        self._as_json = {to_json(other) for other in forms}
+        self._in_key = [spelling.encode() for spelling in texts]
 
     def is_in(self, row: Any) -> bool:
         """Return whether any column of a row has a placeholder."""
@@ -90,7 +90,9 @@ class Placeholders:
         """
         previous, before = columns_of(stored), before if isinstance(before, dict) else {}
         # Unless the database logs the whole old row, its other columns are empty, or defaults.
-        is_whole = bool(before) and all(before.get(name) or not one for name, one in row.items())
+        is_whole = bool(before) and all(
+            before.get(name) or not current for name, current in row.items()
+        )
         for name in columns:
             value = previous.get(name)
             logged = msgspec.Raw(to_json(before[name])) if before.get(name) else None
@@ -129,4 +131,4 @@ def unusual_columns_of(stored: bytes) -> dict[str | None, msgspec.Raw]:
     except (ValueError, Unreadable, RecursionError):
         return {}
     columns = (row if isinstance(row, dict) else {}) | {WHOLE: row}
-    return {name: msgspec.Raw(to_json(one)) for name, one in columns.items()}
+    return {name: msgspec.Raw(to_json(column)) for name, column in columns.items()}

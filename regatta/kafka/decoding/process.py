@@ -43,13 +43,13 @@ class TopicDecoders:
 
             self._registry = registry.Registry(properties, compares_contexts=is_inspecting)
         self._decoders = {
-            one.topic: RecordDecoder(
-                one,
-                self._reader(one, one.key_format, "key"),
-                self._reader(one, one.value_format, "value"),
+            topic.topic: RecordDecoder(
+                topic,
+                self._reader(topic, topic.key_format, "key"),
+                self._reader(topic, topic.value_format, "value"),
                 is_inspecting=is_inspecting,
             )
-            for one in topics
+            for topic in topics
         }
 
     def _reader(self, settings: TopicSettings, form: str, part: str) -> Reader | None:
@@ -89,7 +89,9 @@ def serve() -> None:
     """Set up the decoders, and respond to requests."""
     topics, properties, is_inspecting = receive()
     try:
-        decoders = TopicDecoders([TopicSettings(*one) for one in topics], properties, is_inspecting)
+        decoders = TopicDecoders(
+            [TopicSettings(*topic) for topic in topics], properties, is_inspecting
+        )
     except (ValueError, TypeError, OSError, ImportError) as error:
         send(without_secrets(str(error), properties) or type(error).__name__)
         return

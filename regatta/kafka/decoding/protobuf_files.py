@@ -16,7 +16,7 @@ MODULES = {
         *("any_pb2", "api_pb2", "descriptor_pb2", "duration_pb2", "empty_pb2", "field_mask_pb2"),
         *("source_context_pb2", "struct_pb2", "timestamp_pb2", "type_pb2", "wrappers_pb2"),
     ),
-    "google.type": [one.name for one in iter_modules(import_module("google.type").__path__)],
+    "google.type": [module.name for module in iter_modules(import_module("google.type").__path__)],
     "confluent_kafka.schema_registry.confluent": (
         *("meta_pb2", "type.decimal_pb2", "type.variant_pb2", "types.decimal_pb2"),
     ),
@@ -55,12 +55,14 @@ def add(pool: DescriptorPool, name: str, files: Mapping[str, FileDescriptorProto
         return
     file = FileDescriptorProto()
     file.CopyFrom(files[name])
-    file.name, known = name, [one for one in file.dependency if one in files]
+    file.name, known = name, [imported for imported in file.dependency if imported in files]
     for imported in known:
         add(pool, imported, files)
     if len(known) < len(file.dependency):
         public = {file.dependency[index] for index in file.public_dependency}
-        file.public_dependency[:] = [index for index, one in enumerate(known) if one in public]
+        file.public_dependency[:] = [
+            index for index, imported in enumerate(known) if imported in public
+        ]
         file.dependency[:], file.weak_dependency[:] = known, []
     relax(file.message_type, has_defaults=file.syntax != "proto3")
     pool.Add(file)

@@ -95,7 +95,7 @@ def message_at(kinds: Sequence[Descriptor], index: int) -> Descriptor:
     """Return one of the messages that a file or a message defines. Raises Unreadable."""
     if 0 <= index < len(kinds) and kinds[index].GetOptions().map_entry:
         # The producer has counted in the file's text, where maps define no messages.
-        kinds = [one for one in kinds if not one.GetOptions().map_entry]
+        kinds = [kind for kind in kinds if not kind.GetOptions().map_entry]
     if not 0 <= index < len(kinds):
         raise Unreadable(f"the index {index} of its message is out of range")
     return kinds[index]
@@ -132,9 +132,9 @@ class Converters:
         """Return a converter for only the fields of a change event that are used."""
         source, parts = kind.fields_by_name.get("source"), {}
         if source and source.message_type and not source.is_repeated:
-            used = [one for one in source.message_type.fields if one.name in SOURCE_FIELDS]
+            used = [field for field in source.message_type.fields if field.name in SOURCE_FIELDS]
             parts["source"] = self._of_fields(f"source of {kind.full_name}", used)
-        used = [one for one in kind.fields if one.name in EVENT_FIELDS]
+        used = [descriptor for descriptor in kind.fields if descriptor.name in EVENT_FIELDS]
         return self._of_fields(f"event {kind.full_name}", used, **parts)
 
     def _dynamic(self, message: Message) -> Any:
@@ -176,12 +176,14 @@ class Converters:
     def _of_field(self, field: Any) -> Convert | None:
         """Return the converter for the value of a field, or None if it needs none."""
         if field.message_type and field.message_type.GetOptions().map_entry:
-            entry = self._of_item(field.message_type.fields_by_name["value"]) or (lambda one: one)
+            entry = self._of_item(field.message_type.fields_by_name["value"]) or (
+                lambda datum: datum
+            )
             # Sorted, since the library's order differs between processes.
             return lambda items: {map_key(key): entry(items[key]) for key in sorted(items)}
         item = self._of_item(field)
         if field.is_repeated:
-            return (lambda items: [item(one) for one in items]) if item else list
+            return (lambda items: [item(element) for element in items]) if item else list
         return item
 
     def _of_item(self, field: Any) -> Convert | None:
@@ -196,7 +198,7 @@ class Converters:
 def is_variable_decimal(kind: Descriptor) -> bool:
     """Return whether a message is Debezium's decimal. Confluent's converter drops its package."""
     is_named = kind.name in ("VariableScaleDecimal", "VariableScaleDecimalMessage")
-    fields = {one.name: one.type for one in kind.fields if not one.is_repeated}
+    fields = {field.name: field.type for field in kind.fields if not field.is_repeated}
     return is_named and len(kind.fields) == 2 and fields == VARIABLE_DECIMAL_FIELDS
 
 
@@ -215,7 +217,7 @@ def usual_or_plain(usual: Convert, plain: Convert) -> Convert:
 def unordered(content: Any) -> Any:
     """Mark the objects in a result of MessageToDict, which keeps the library's order of maps."""
     if isinstance(content, dict):
-        return Unordered({name: unordered(one) for name, one in content.items()})
+        return Unordered({name: unordered(value) for name, value in content.items()})
     return list(map(unordered, content)) if isinstance(content, list) else content
 
 

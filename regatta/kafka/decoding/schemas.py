@@ -111,10 +111,10 @@ class Schemas:
         referenced: dict[str, str] = {}
         self._add_references(form, schema, self._context(name, schema), referenced)
         if form == AVRO:
-            schemas = [json.loads(one) for one in (*referenced.values(), text)]
+            schemas = [json.loads(source) for source in (*referenced.values(), text)]
             serializer = name.serializer or self._maker
             return avro_reader(schemas, serializer, is_assumed=not name.serializer)
-        imports = {path: file_of(one) for path, one in referenced.items()}
+        imports = {path: file_of(source) for path, source in referenced.items()}
         return ProtobufReader(descriptor_of(file_of(text), imports))
 
     def _schema(self, form: str, frame: bytes, subject: str | None) -> Schema:

@@ -33,7 +33,7 @@ def read_unusual(data: bytes) -> Any:
         if isinstance(content, dict):
             if any(map(SURROGATE.search, content)):
                 raise Unreadable("the name of a member has an unpaired surrogate")
-            return {name: encodable(one) for name, one in content.items()}
+            return {name: encodable(value) for name, value in content.items()}
         if isinstance(content, list):
             return list(map(encodable, content))
         if isinstance(content, str) and SURROGATE.search(content):

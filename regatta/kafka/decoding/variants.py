@@ -27,9 +27,9 @@ def content_of(part: Variant | None, allowance: Iterator[int]) -> Any:
     kind = part.get_type()
     if kind is VariantType.OBJECT:
         fields = map(part.get_field_at_index, range(part.num_object_fields()))
-        return {name: content_of(one, allowance) for name, one in fields}
+        return {name: content_of(field, allowance) for name, field in fields}
     if kind is VariantType.ARRAY:
         items = map(part.get_element_at_index, range(part.num_array_elements()))
-        return [content_of(one, allowance) for one in items]
+        return [content_of(item, allowance) for item in items]
     text = part.to_json()
     return text if text in ("NaN", "Infinity", "-Infinity") else from_json(text)

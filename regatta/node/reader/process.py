@@ -118,8 +118,8 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
         tasks.append(loop.create_task(permissions.watch()))
     await stopping.wait()
     await asyncio.gather(*(port.stop() for port in ports))
-    for one in tasks:
-        one.cancel()
+    for task in tasks:
+        task.cancel()
     return 0
 
 

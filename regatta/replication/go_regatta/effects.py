@@ -163,11 +163,13 @@ def effects_of(command: Command, *, holds: bool) -> Iterator[Command]:
 
 def writes_of(operations: Iterable[RequestOp]) -> Iterator[Command]:
     """Yield the puts and deletes among the operations of a transaction."""
-    for one in operations:
-        if one.HasField("request_put"):
-            yield put(one.request_put)
-        elif one.HasField("request_delete_range"):
-            yield from delete(one.request_delete_range.key, one.request_delete_range.range_end)
+    for operation in operations:
+        if operation.HasField("request_put"):
+            yield put(operation.request_put)
+        elif operation.HasField("request_delete_range"):
+            yield from delete(
+                operation.request_delete_range.key, operation.request_delete_range.range_end
+            )
 
 
 def put(pair: KeyValue | RequestOp.Put) -> Command:

@@ -88,7 +88,7 @@ class Poller:
         self, request: FollowRequest, begun_s: float
     ) -> AsyncGenerator[FollowResponse]:
         """Yield the responses that Leader.Follow would send. Raises RegattaError."""
-        self._positions = {one.table: one for one in request.positions}
+        self._positions = {position.table: position for position in request.positions}
         await self._list()
         yield self._beat(FollowResponse(path=PATH), begun_s)
         beat_s = clock.monotonic() + limits.follower_beat_s
@@ -100,7 +100,7 @@ class Poller:
                         await asyncio.sleep(0)
             if clock.monotonic() >= beat_s:
                 gone = [
-                    FollowResponse.Table(name=one, is_deleted=True) for one in await self._list()
+                    FollowResponse.Table(name=name, is_deleted=True) for name in await self._list()
                 ]
                 yield self._beat(FollowResponse(tables=gone), begun_s)
                 beat_s = clock.monotonic() + limits.follower_beat_s
@@ -112,7 +112,7 @@ class Poller:
             found = await self._link.call(LIST, b"", limits.leader_silence_s_max)
         except Unimplemented:
             raise Unavailable(NO_SERVICE) from None
-        names = [one.name.encode() for one in MetadataResponse.FromString(found).tables]
+        names = [table.name.encode() for table in MetadataResponse.FromString(found).tables]
         before, self._listed_s = self._tables, asked_s
         self._tables = {
             name: before.get(name) or PolledTable(asked_s, SkippedKeys(name)) for name in names
@@ -125,14 +125,14 @@ class Poller:
     def _beat(self, response: FollowResponse, begun_s: float) -> FollowResponse:
         for name, table in self._tables.items():
             response.tables.add(name=name, revision=table.revision)
-        as_of_s = min((one.as_of_s for one in self._tables.values()), default=self._listed_s)
+        as_of_s = min((table.as_of_s for table in self._tables.values()), default=self._listed_s)
         response.as_of_ms = int((as_of_s - begun_s) * 1000)
         return response
 
     async def _poll_due(self, end_s: float) -> list[tuple[bytes, ReplicateResponse]]:
         """Poll the most overdue tables. If none is due, wait for one, or until *end_s*."""
         self._wake.clear()
-        soonest = sorted((one.due_s, name) for name, one in self._tables.items())
+        soonest = sorted((table.due_s, name) for name, table in self._tables.items())
         now_s = clock.monotonic()
         names = [name for due_s, name in soonest[: limits.go_regatta_polls_max] if due_s <= now_s]
         if not names:
@@ -140,7 +140,9 @@ class Poller:
                 async with asyncio.timeout(min(soonest[0][0] if soonest else end_s, end_s) - now_s):
                     await self._wake.wait()
         found = await asyncio.gather(*map(self._poll, names))
-        return [(name, one) for name, one in zip(names, found, strict=True) if one is not None]
+        return [
+            (name, result) for name, result in zip(names, found, strict=True) if result is not None
+        ]
 
     async def _poll(self, name: bytes) -> ReplicateResponse | None:
         """Record a table's revision; return the response if this node streams the table."""
@@ -206,7 +208,7 @@ class Poller:
             reason = f"revision {position.revision + 1} is too large for a response of the leader"
             end = FollowResponse.End(table=name, reason=reason)
         entries = found.commands_response.commands
-        new = (one for one in entries if one.leader_index > position.revision)
+        new = (entry for entry in entries if entry.leader_index > position.revision)
         try:
             async with aclosing(
                 Converter(self._engine, position, table.skipped).batches(() if end else new)

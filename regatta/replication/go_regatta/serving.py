@@ -158,13 +158,15 @@ def command_of(change: Change) -> Command:
 
 def pack_pairs(name: bytes, pairs: bytes) -> list[bytes]:
     """Return the frames for records. Each is sent twice: Go Regatta drops one in every 3 MiB."""
-    kept = (one for one in Command.FromString(pairs).batch if not one.key.startswith(leases.PREFIX))
-    found = (KeyValue(key=one.key, value=one.value) for one in kept)
+    kept = (
+        pair for pair in Command.FromString(pairs).batch if not pair.key.startswith(leases.PREFIX)
+    )
+    found = (KeyValue(key=pair.key, value=pair.value) for pair in kept)
     return pack((Command(table=name, kv=pair) for pair in found), times=2)
 
 
 def pack(commands: Iterable[Command], times: int = 1) -> list[bytes]:
     """Return commands as length-prefixed records in Snappy frames."""
     encoded = (command.SerializeToString() for command in commands)
-    records = b"".join((len(one).to_bytes(8, "little") + one) * times for one in encoded)
+    records = b"".join((len(record).to_bytes(8, "little") + record) * times for record in encoded)
     return snappy_frames.pack(records, limits.backup_frame_bytes) if records else []

@@ -38,5 +38,5 @@ def own_fields(message: Message) -> Iterator[str]:
         if field.number >= FIRST_OWN or (field.enum_type and value >= FIRST_OWN):
             yield field.name
         elif field.message_type:
-            for one in [value] if isinstance(value, Message) else value:
-                yield from (f"{field.name}.{name}" for name in own_fields(one))
+            for item in [value] if isinstance(value, Message) else value:
+                yield from (f"{field.name}.{name}" for name in own_fields(item))

@@ -117,7 +117,7 @@ class RoleKeeper(WritePolicy):
         replicas = [replica for name, replica in tables.hidden.items() if name not in local]
         for first in range(0, len(replicas), limits.reset_tables_together_max):
             some = replicas[first : first + limits.reset_tables_together_max]
-            await asyncio.gather(*(tables.discard(one, cancels=True) for one in some))
+            await asyncio.gather(*(tables.discard(name, cancels=True) for name in some))
 
     async def _run(self) -> None:
         """Continue a change of role that has made no progress since the last check."""

@@ -22,7 +22,7 @@ def uncached_reads(node: NodeParts) -> UncachedReads:
     """Return the counts of a node. Safe to call from any thread."""
     waits = [node.engine.loader.waits, *(node.workers.disk_waits if node.workers else [])]
     return UncachedReads(
-        sum(one.read_count for one in waits),
-        sum(one.total_ns for one in waits) / 1e9,
+        sum(wait.read_count for wait in waits),
+        sum(wait.total_ns for wait in waits) / 1e9,
         node.engine.snapshots.uncached_count,
     )

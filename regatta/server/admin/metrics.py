@@ -86,7 +86,7 @@ class NodeCollector(Collector):
         )
         if self._node is None:
             return
-        methods = [one for router in self._node.routers for one in router.methods.values()]
+        methods = [method for router in self._node.routers for method in router.methods.values()]
         yield from call_metrics(methods, self._node.native_calls)
         yield from rest_metrics(self._node.router.rest)
         yield from connection_metrics(self._node.listener)

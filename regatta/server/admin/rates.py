@@ -87,10 +87,10 @@ class Rates:
         before_s, before = self._minute[-1]
         elapsed_s, recent = now_s - before_s, since(before, now)
         counts = Counter[str]()
-        for name, one in recent.items():
-            counts[kind_of(name)] += one.count
-            counts["failed"] += one.failed_count
-        reads, writes, failed = (counts[one] / elapsed_s for one in ("read", "write", "failed"))
+        for name, method in recent.items():
+            counts[kind_of(name)] += method.count
+            counts["failed"] += method.failed_count
+        reads, writes, failed = (counts[kind] / elapsed_s for kind in ("read", "write", "failed"))
         self._minute.append((now_s, now))
         self._uncached.append(uncached_reads(self._node).total_count)
         self.hour.append(Sample(now_s, reads, writes, failed, self._node.listener.connection_count))
@@ -103,13 +103,13 @@ def kind_of(call: str) -> str:
 
 def since(before: Counts, now: Counts) -> Counts:
     """Return the per-method difference between two sets of counts."""
-    return {name: one.since(before.get(name, MethodTotals())) for name, one in now.items()}
+    return {name: current.since(before.get(name, MethodTotals())) for name, current in now.items()}
 
 
 def count_calls(node: NodeParts) -> Counts:
     """Return the request counts of all methods and paths since startup."""
     found = {}
-    for method in (one for router in node.routers for one in router.methods.values()):
+    for method in (method for router in node.routers for method in router.methods.values()):
         total = totals(method, node.native_calls)
         if total.started:
             found[method.path[1:]] = MethodTotals(
@@ -136,4 +136,4 @@ def count_rest(counts: Iterable[tuple[tuple[str, int], int]]) -> dict[str, Metho
         old = found.get(path, MethodTotals())
         failed_count = count if status >= 400 and status not in (404, 412) else 0
         found[path] = MethodTotals(old.count + count, old.failed_count + failed_count)
-    return {path: one for path, one in found.items() if one.count}
+    return {path: method_totals for path, method_totals in found.items() if method_totals.count}

@@ -80,7 +80,7 @@ class ClusterService:
         response.id, response.version = str(self._engine.node), __version__
         response.errors.extend(self._problems())
         response.topic_problems.extend(
-            one for one in self._topic_problems() if context.may_see(one.table.encode())
+            problem for problem in self._topic_problems() if context.may_see(problem.table.encode())
         )
         if request.config and context.is_administrator:
             response.config.update(self._settings)
@@ -100,29 +100,29 @@ def member_response(member: members_pb2.Member) -> Member:
 def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFigures]:
     """Return the tables that the caller may see, with 0 for sizes that it may not read."""
     return [
-        one
-        if context.may_measure(one.name)
-        else one._replace(log_bytes=0, data_bytes=0, key_count=0, logical_bytes=0, stored_bytes=0)
-        for one in tables
-        if context.may_see(one.name)
+        table
+        if context.may_measure(table.name)
+        else table._replace(log_bytes=0, data_bytes=0, key_count=0, logical_bytes=0, stored_bytes=0)
+        for table in tables
+        if context.may_see(table.name)
     ]
 
 
 def status_response(tables: list[TableFigures]) -> StatusResponse:
     """Build the response for *tables*. Runs in a thread, since it is slow with many tables."""
     response = StatusResponse()
-    for one in tables:
-        name = one.name.decode(errors="backslashreplace")
+    for table in tables:
+        name = table.name.decode(errors="backslashreplace")
         response.tables[name].CopyFrom(
             TableStatus(
-                logSize=one.log_bytes,
-                dbSize=one.data_bytes,
-                leader=str(one.leader),
-                raftIndex=one.committed,
-                raftTerm=one.term,
-                raftAppliedIndex=one.applied,
+                logSize=table.log_bytes,
+                dbSize=table.data_bytes,
+                leader=str(table.leader),
+                raftIndex=table.committed,
+                raftTerm=table.term,
+                raftAppliedIndex=table.applied,
             )
         )
-        if one.failure:
-            response.errors.append(f"table {name}: {one.failure}")
+        if table.failure:
+            response.errors.append(f"table {name}: {table.failure}")
     return response

@@ -224,7 +224,7 @@ def check_options(request: FollowRequest) -> None:
         patterns = getattr(request, field)
         if len(patterns) > limits.follower_patterns_max:
             raise InvalidArgument(f"{field}: at most {limits.follower_patterns_max} are allowed")
-        if any(len(one) > limits.table_name_bytes_max for one in patterns):
+        if any(len(pattern) > limits.table_name_bytes_max for pattern in patterns):
             raise InvalidArgument(f"{field}: each may have {limits.table_name_bytes_max} bytes")
     if request.delay_ms > 1000 * limits.follower_delay_s_max:
         raise InvalidArgument(f"delay_ms must be at most {1000 * limits.follower_delay_s_max:.0f}")

@@ -81,7 +81,7 @@ class Members:
     async def transfer(self, request: TransferRequest, context: Context) -> TransferResponse:
         """Make a node the leader of one table or of all tables."""
         reconciler = self._reconciler()
-        member = next((one for one in reconciler.members if one.id == request.id), None)
+        member = next((member for member in reconciler.members if member.id == request.id), None)
         if member is None:
             raise NotFound(
                 f"node {request.id} is not a member of this cluster", reason=Reason.MEMBER_NOT_FOUND

@@ -21,8 +21,10 @@ def txn_on_nothing(encoded: bytes, header: ResponseHeader) -> bytes:
         txn = Txn.FromString(encoded)
     except DecodeError:  # protobuf is stricter than the native decoder, which has accepted it
         raise InvalidArgument("an unknown field of the transaction is malformed") from None
-    succeeded = all(holds(one) for one in txn.compare)
-    kinds = [one.WhichOneof("request") for one in (txn.success if succeeded else txn.failure)]
+    succeeded = all(holds(comparison) for comparison in txn.compare)
+    kinds = [
+        operation.WhichOneof("request") for operation in (txn.success if succeeded else txn.failure)
+    ]
     empty_responses = {"request_range": NOTHING_READ, "request_delete_range": NOTHING_DELETED}
     responses = [empty_responses[kind] for kind in kinds if kind is not None]
     response = TxnResponse(header=header, succeeded=succeeded, responses=responses)

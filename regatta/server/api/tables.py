@@ -224,8 +224,8 @@ class TablesService:
     def _all_quotas(self) -> Sequence[tuple[bytes, TableQuota]]:
         """Return the quotas by name. Runs in a thread, since it is slow with many tables."""
         with self._engine.snapshot() as snapshot:
-            tables = sorted(one for one in snapshot.groups() if any(one.meta.options.quotas))
-        return [(one.name, quota_of(one)) for one in tables]
+            tables = sorted(group for group in snapshot.groups() if any(group.meta.options.quotas))
+        return [(table.name, quota_of(table)) for table in tables]
 
     async def compact(self, request: CompactRequest, context: Context) -> CompactResponse:
         """Drop the history of a table before a revision, on all nodes."""
@@ -335,7 +335,9 @@ class TablesService:
         if not groups:
             return {}
         with self._engine.snapshot() as snapshot:
-            return {one.group: size_of(one) for one in snapshot.groups() if one.group in groups}
+            return {
+                group.group: size_of(group) for group in snapshot.groups() if group.group in groups
+            }
 
 
 def name_in(request: TableRequest) -> bytes:

@@ -40,8 +40,13 @@ def subjects_in(text: str) -> Subjects:
         permissions = Permissions(subject, grants_of(fields, subject))
         for name in names:
             add(found.names, name_of(name, subject), permissions, f"cn {quoted(name)}")
-        for one in hashes:
-            add(found.tokens, hash_of(one, subject), permissions, f"token-sha256 {one}")
+        for token_hash in hashes:
+            add(
+                found.tokens,
+                hash_of(token_hash, subject),
+                permissions,
+                f"token-sha256 {token_hash}",
+            )
         found.warnings.extend(warnings_about(fields, subject))
     if not found.names and not found.tokens:
         raise FormatError("it defines no subjects")  # the file may be partially written
@@ -131,7 +136,7 @@ def grants_of(fields: Mapping[str, Any], subject: str) -> list[Grant]:
             f"{subject} has more than {limits.access_grants_max} grants: "
             "merge some with table-prefix"
         )
-    return [grant_of(one, f"{subject}, grant {number}") for number, one in enumerate(grants, 1)]
+    return [grant_of(grant, f"{subject}, grant {number}") for number, grant in enumerate(grants, 1)]
 
 
 def grant_of(entry: Any, where: str) -> Grant:

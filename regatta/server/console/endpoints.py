@@ -134,7 +134,9 @@ class Endpoints:
             "pending_write_count": pending_count,
             "memory_bytes": sum(memory[kind] for kind in ("received", "making", "unsent")),
             "memory_bytes_max": memory["max"],
-            "stored_bytes": {name: used_bytes(one.environment) for name, one in writers.items()},
+            "stored_bytes": {
+                name: used_bytes(writer.environment) for name, writer in writers.items()
+            },
             "disk_free_bytes": free_bytes,
             "disk_bytes": disk_bytes,
             "uncached_reads": {
@@ -157,7 +159,7 @@ class Endpoints:
         """Return the request rates of the last hour, oldest first."""
         now_s, rates = clock.monotonic(), self._status.rates
         looks = rates.hour if rates else ()
-        return {"looks": [one._asdict() | {"age_s": now_s - one.at_s} for one in looks]}
+        return {"looks": [look._asdict() | {"age_s": now_s - look.at_s} for look in looks]}
 
     def _client(self, node: NodeParts) -> Json:
         """Return the details that example commands need to connect to the API port."""
@@ -218,12 +220,12 @@ class Endpoints:
             stored = await asyncio.to_thread(self._node.engine.positions, table)
             partitions = [
                 {
-                    "partition": one.partition,
-                    "position": one.next,
-                    "applied_count": one.applied,
-                    "skipped_count": one.skipped,
+                    "partition": position.partition,
+                    "position": position.next,
+                    "applied_count": position.applied,
+                    "skipped_count": position.skipped,
                 }
-                for one in stored[:partitions_max]
+                for position in stored[:partitions_max]
             ]
             metrics = known.get(name) or TopicMetrics(name, 0, 0, 0, 0, 0, unknown, 0)
             found.append({**asdict(metrics), "table": table.decode(), "partitions": partitions})
@@ -233,7 +235,9 @@ class Endpoints:
     async def replication(self, fields: Fields, context: Context) -> Json:
         """Return the clusters above and below this one, and the tables that lag the most."""
         found = await self._call("Replication/Status", ReplicationStatusRequest(), context)
-        tables = sorted(found.tables, key=lambda one: (not one.waits_for, -(one.lag_ms // 5000)))
+        tables = sorted(
+            found.tables, key=lambda table: (not table.waits_for, -(table.lag_ms // 5000))
+        )
         states = following.states_of(self._node.replication, found)
         return {
             "name": found.name,
@@ -242,14 +246,15 @@ class Endpoints:
             "problem": found.problem,
             "is_promoted": found.is_promoted,
             "is_replaced": found.is_replaced,
-            "lag_ms": max([found.lag_ms, *(one.lag_ms for one in tables)]),
-            "delay_ms": max([found.delay_ms, *(one.delay_ms for one in tables)]),
+            "lag_ms": max([found.lag_ms, *(other.lag_ms for other in tables)]),
+            "delay_ms": max([found.delay_ms, *(table.delay_ms for table in tables)]),
             **following.count_states(states),
             "count": len(tables),
             "tables": [
-                as_json(one) | {"state": states.get(one.name, "")} for one in tables[:tables_max]
+                as_json(table) | {"state": states.get(table.name, "")}
+                for table in tables[:tables_max]
             ],
-            "followers": [as_json(one) for one in found.followers],
+            "followers": [as_json(follower) for follower in found.followers],
             "may_see_followers": context.is_administrator,
             "unreachable_nodes": list(found.unreachable_nodes),
         }
@@ -273,15 +278,15 @@ class Endpoints:
 
         def find() -> list[TableFigures]:
             seen = visible_tables(engine.status.tables(), context)
-            return sorted((one for one in seen if is_wanted(one.name)), key=ORDERS[order])
+            return sorted((table for table in seen if is_wanted(table.name)), key=ORDERS[order])
 
         async with self._all_tables:
             found = await asyncio.to_thread(find)
             limited = await asyncio.to_thread(self._quotas.by_table, engine)
         rows = []
-        for number, one in enumerate(found[:limit], 1):
-            row = self._describe_table(one) | {"has_sizes": context.may_measure(one.name)}
-            row["quotas"] = quotas.describe_limits(one.name, limited.get(one.name, []), context)
+        for number, entry in enumerate(found[:limit], 1):
+            row = self._describe_table(entry) | {"has_sizes": context.may_measure(entry.name)}
+            row["quotas"] = quotas.describe_limits(entry.name, limited.get(entry.name, []), context)
             rows.append(row)
             if number % limits.metrics_slice_tables == 0:
                 await asyncio.sleep(0)
@@ -346,8 +351,8 @@ class Endpoints:
         )
         return {
             "entries": [
-                [encoded(one.name), one.revision, one.key_count, one.has_more]
-                for one in found.entries
+                [encoded(entry.name), entry.revision, entry.key_count, entry.has_more]
+                for entry in found.entries
             ],
             "after": encoded(found.after),
         }
@@ -586,7 +591,7 @@ def rollback_in(fields: Fields) -> RollbackRequest:
 
 def period(elapsed_s: float, calls: Counts) -> Json:
     """Return the request statistics for a period."""
-    named = [{"name": name, "kind": kind_of(name), **asdict(one)} for name, one in calls.items()]
+    named = [{"name": name, "kind": kind_of(name), **asdict(call)} for name, call in calls.items()]
     return {"elapsed_s": elapsed_s, "calls": named}
 
 

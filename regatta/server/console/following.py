@@ -23,7 +23,9 @@ def describe_follower(node: NodeParts, context: Context) -> Json | None:
         "reaches_origin": follower.reaches_origin,
         "lag_ms": lag_ms_since(health.as_of_s),
         "delay_ms": round(health.delay_s * 1000),
-        "missing_local_tables": [encoded(one) for one in sorted(missing) if context.may_see(one)],
+        "missing_local_tables": [
+            encoded(name) for name in sorted(missing) if context.may_see(name)
+        ],
     }
 
 
@@ -80,9 +82,9 @@ def state_of(replication: Replication, name: bytes) -> tuple[str, str]:
 def states_of(replication: Replication, status: ReplicationStatusResponse) -> dict[str, str]:
     """Return the state of each table of a status that is not being followed."""
     return {
-        one.name: state_of(replication, one.name.encode())[0] or "waiting"
-        for one in status.tables
-        if one.waits_for
+        table.name: state_of(replication, table.name.encode())[0] or "waiting"
+        for table in status.tables
+        if table.waits_for
     }
 
 
@@ -91,7 +93,7 @@ def count_states(states: dict[str, str]) -> Json:
     counts = Counter(states.values())
     return {
         "held_count": counts["held"],
-        "stopped_count": sum(counts[one] for one in ("held", "diverged", "stopped", "differs")),
+        "stopped_count": sum(counts[state] for state in ("held", "diverged", "stopped", "differs")),
         "stalled_count": counts["stalled"],
         "waiting_count": counts["copying"] + counts["waiting"],
     }

@@ -122,7 +122,7 @@ async def search(read: Read, table: bytes, prefix: bytes, text: str, begin: byte
     for _ in range(search_reads_max):
         response = await read(request)
         found.searched_count += len(response.kvs)
-        names = [one.key for one in response.kvs]
+        names = [pair.key for pair in response.kvs]
         new = [name for name in names if wanted in folded(name.decode(errors="replace"))]
         found.keys += new
         size_bytes += sum(map(len, new))

@@ -135,7 +135,9 @@ class Guard:
             if site.strip().lower() not in own_sites:
                 return refusal("Sec-Fetch-Site", site)
         for origin in origins:
-            if origin not in self._origins and not any(is_same_host(origin, one) for one in hosts):
+            if origin not in self._origins and not any(
+                is_same_host(origin, host) for host in hosts
+            ):
                 return refusal("Origin", origin)
         for host in hosts:
             if self._hosts is not None and host and host not in self._hosts:

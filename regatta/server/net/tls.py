@@ -224,12 +224,12 @@ def load_pair(context: ssl.SSLContext, cert_file: Path, key_file: Path) -> None:
 
 def own_first(certificates: Sequence[str], key: Path) -> list[str]:
     """Return the certificates, first the one that matches *key*, as clients expect."""
-    for one in certificates[1:] and certificates:
+    for member in certificates[1:] and certificates:
         # Use a new context each time, since a mismatched key breaks the context.
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        with suppress(ssl.SSLError), in_memory([one]) as certificate:
+        with suppress(ssl.SSLError), in_memory([member]) as certificate:
             context.load_cert_chain(certificate, key, password=refuse_password)
-            return [one, *(other for other in certificates if other != one)]
+            return [member, *(other for other in certificates if other != member)]
     return list(certificates)
 
 

@@ -213,7 +213,9 @@ class WorkerSupervisor:
         return f"died (signal {-code})" if code < 0 else f"died (exit code {code})"
 
     async def _run_process(self, share: Share) -> int:
-        api, *others = (tuple(one.fileno() for one in bound) for bound in share.sockets.values())
+        api, *others = (
+            tuple(listener.fileno() for listener in bound) for bound in share.sockets.values()
+        )
         etcd = tuple(chain(*others))
         config = replace(self._config, number=share.number, sockets=api, etcd_sockets=etcd)
         process = await Child.start(

@@ -97,7 +97,9 @@ def hidden_restores(engine: Engine) -> list[bytes]:
     """Return the names of the tables that are hidden until their restore is complete."""
     with engine.snapshot() as snapshot:
         tables = filter(None, (snapshot.find(name, hidden=True) for name in engine.tables.hidden))
-        return [one.name for one in tables if running_purpose(snapshot, one) == Purpose.RESTORE]
+        return [
+            table.name for table in tables if running_purpose(snapshot, table) == Purpose.RESTORE
+        ]
 
 
 def chunk_of(data: bytes) -> SnapshotChunk:

@@ -208,7 +208,8 @@ def read_part(
     with snapshot:
         try:
             positions = [
-                f"{one.topic} {one.partition} {one.next}" for one in snapshot.positions(group)
+                f"{position.topic} {position.partition} {position.next}"
+                for position in snapshot.positions(group)
             ]
             start = zlib.crc32("\n".join(positions).encode())
             index, digest, end = digest_part(snapshot, group, part.behind, size, start)

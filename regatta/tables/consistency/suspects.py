@@ -29,18 +29,18 @@ class ComparedRange:
     @property
     def end(self) -> bytes:
         """The last key that any node has in this part."""
-        return max(one.end or every_key for one in self.found.values())
+        return max(result.end or every_key for result in self.found.values())
 
     def outliers(self) -> set[int]:
         """Return the nodes that differ from the majority, or all nodes if there is no majority."""
-        votes = Counter(one.digest for one in self.found.values() if one.digest)
-        right = next((one for one, count in votes.items() if 2 * count > votes.total()), 0)
-        return {node for node, one in self.found.items() if not right or one.digest != right}
+        votes = Counter(result.digest for result in self.found.values() if result.digest)
+        right = next((digest for digest, count in votes.items() if 2 * count > votes.total()), 0)
+        return {node for node, result in self.found.items() if not right or result.digest != right}
 
     def unlike(self, node: int) -> set[int]:
         """Return the nodes whose digest differs from that of *node*."""
         own = self.found[node].digest
-        return {other for other, one in self.found.items() if one.digest != own}
+        return {other for other, result in self.found.items() if result.digest != own}
 
 
 class Suspects:

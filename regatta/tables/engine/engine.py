@@ -444,7 +444,10 @@ class Engine:
             for begin in range(0, len(groups), limits.reset_tables_together_max):
                 some = groups[begin : begin + limits.reset_tables_together_max]
                 await asyncio.gather(
-                    *[self.propose(one, encoded, adds_data=False, author=author) for one in some]
+                    *[
+                        self.propose(table, encoded, adds_data=False, author=author)
+                        for table in some
+                    ]
                 )
 
 

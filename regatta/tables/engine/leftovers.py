@@ -51,7 +51,7 @@ async def finish_deletions(
 ) -> dict[int, int]:
     """Delete the tables whose logs are closed. Return the index at which each group was checked."""
     checked = {}
-    for name, replica in [one for one in tables.intact.items() if one[1].leads]:
+    for name, replica in [item for item in tables.intact.items() if item[1].leads]:
         index = replica.done
         try:
             if index != checked_before.get(replica.id):

@@ -235,7 +235,7 @@ class Tables:
             del log_states[group]
         self._driver.recover()
         with ReadSnapshot(self._stores.data) as snapshot:  # the logs may have changed roles
-            self.followed.update(one.name for one in snapshot.groups() if one.meta.upstream)
+            self.followed.update(group.name for group in snapshot.groups() if group.meta.upstream)
         self._driver.remove_transfer_records(stored_transfers(self._stores.data))
         return catalogue
 
@@ -814,7 +814,7 @@ class Tables:
         damage = self._stores.data.damage
         try:
             with ReadSnapshot(self._stores.data) as snapshot:
-                names = [one.name for one in snapshot.groups() if damage.covers(one.table_id)]
+                names = [group.name for group in snapshot.groups() if damage.covers(group.table_id)]
         except DataLoss:
             names = list(self.intact)  # the catalogue is damaged, so any table may be affected
         if self._loop is not None:

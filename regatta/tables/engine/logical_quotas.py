@@ -45,4 +45,8 @@ def unswitched(engine: Engine) -> list[bytes]:
     """Return the tables whose quota limits their stored size. It is slow with many tables."""
     with engine.snapshot() as snapshot:
         tables = snapshot.groups()
-    return [one.name for one in tables if one.meta.has_stored_size_quota and not one.closed_index]
+    return [
+        table.name
+        for table in tables
+        if table.meta.has_stored_size_quota and not table.closed_index
+    ]

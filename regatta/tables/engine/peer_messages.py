@@ -140,19 +140,23 @@ class Peers:
     async def reports_of_others(self) -> dict[int, bytes | None]:
         """Return the `reports` of each other node; None if it did not respond, or is too old."""
         responses = await self._ask_others(FOR_REPORTS)
-        return {node: one.reports if one else None for node, one in responses.items()}
+        return {
+            node: response.reports if response else None for node, response in responses.items()
+        }
 
     async def states_of_others(self) -> list[NodeState]:
         """Return the `node_state` of the other nodes that respond, and are new enough."""
         responses = await self._ask_others(FOR_NODE_STATE)
-        return [one.node_state for one in responses.values() if one]
+        return [response.node_state for response in responses.values() if response]
 
     async def spare_bytes_of_others(self) -> dict[int, int]:
         """Return the space for data on the other nodes that respond, and are new enough."""
         responses = await self._ask_others(FOR_NODE_STATE)
-        states = {node: one.node_state for node, one in responses.items() if one}
+        states = {node: response.node_state for node, response in responses.items() if response}
         return {
-            node: one.spare_bytes for node, one in states.items() if one.HasField("spare_bytes")
+            node: state.spare_bytes
+            for node, state in states.items()
+            if state.HasField("spare_bytes")
         }
 
     async def _ask_others(self, request: bytes) -> dict[int, ChunkResponse | None]:
@@ -230,7 +234,7 @@ class Peers:
                 "HOST:PORT` against another node"
             )
             await asyncio.sleep(transfers_poll_s)
-        while missing := [one for one in self._replicas() if not one.has_members]:
+        while missing := [replica for replica in self._replicas() if not replica.has_members]:
             report(f"tables being copied from other nodes: {len(missing)}")
             await asyncio.sleep(transfers_poll_s)
 
@@ -277,9 +281,9 @@ class Peers:
         what = table_name(only) if only else "all tables"
         log.info("%s requested a new copy of %s from other nodes", client_name(client), what)
         tables = {**self._tables.intact, **self._tables.damaged, **self._tables.hidden}
-        replicas = [one for name, one in tables.items() if name == only or not only]
+        replicas = [table for name, table in tables.items() if name == only or not only]
         effects.current().begin_step()
-        await asyncio.gather(*[asyncio.shield(self._transfer(one)) for one in replicas])
+        await asyncio.gather(*[asyncio.shield(self._transfer(replica)) for replica in replicas])
         if not self._driver.other_nodes:
             raise Unavailable("no other node is left to copy tables from")
 
@@ -298,5 +302,5 @@ class Peers:
         """Transfer leadership of one table, or all, to *node*; return how many transfers began."""
         tables = self._tables.intact
         replicas = [tables[table]] if table in tables else self._replicas()
-        moving = [one for one in replicas if one.core.leader != node]
+        moving = [other for other in replicas if other.core.leader != node]
         return sum(self._driver.transfer(replica, node) for replica in moving)

@@ -122,11 +122,15 @@ class EngineStatus:
         if not leaders.get(META_GROUP)[1]:
             return "the catalogue has no known leader: check that most nodes are up and connected"
         replicas = self._tables.intact.copy()
-        if leaderless := [name for name, one in replicas.items() if not leaders.get(one.id)[1]]:
+        if leaderless := [
+            name for name, replica in replicas.items() if not leaders.get(replica.id)[1]
+        ]:
             return f"no leader for {some_of(leaderless)}"
         lag_max = limits.ready_lag_entries_max
         late = [
-            name for name, one in replicas.items() if one.core.committed > one.applied + lag_max
+            name
+            for name, other in replicas.items()
+            if other.core.committed > other.applied + lag_max
         ]
         if late:
             return f"lagging behind other nodes: {some_of(late)}"
@@ -156,13 +160,13 @@ class EngineStatus:
 
     def names_of(self, replicas: list[Replica]) -> list[str]:
         """Return the names of the tables of *replicas*, for messages."""
-        names = [self._tables.name_of(one.id) for one in replicas]
+        names = [self._tables.name_of(replica.id) for replica in replicas]
         return [table_name(name) if name else "(the catalogue)" for name in names]
 
     def leader_counts(self) -> Counter[int]:
         """Return how many tables each node leads, as known to this one."""
         replicas = [*self._tables.intact.values(), *self._tables.damaged.values()]
-        return Counter(one.core.leader for one in replicas)
+        return Counter(replica.core.leader for replica in replicas)
 
     def transferred_bytes(self, node: int) -> tuple[int, int]:
         """Return the copied bytes and the total bytes of the tables that a node is copying."""
@@ -174,7 +178,7 @@ class EngineStatus:
         if replica is None or not replica.core.leads:
             return {}
         last, progress = replica.core.last_index, replica.core.status().progress
-        return {node: last - one.match for node, one in progress.items() if node != replica.node}
+        return {node: last - peer.match for node, peer in progress.items() if node != replica.node}
 
     def tables(self) -> list[TableFigures]:
         """Return the state of every table on this node."""
@@ -183,21 +187,26 @@ class EngineStatus:
         entry_bytes = used_bytes / max(log_state.entry_count, 1)
         with ReadSnapshot(self._stores.data) as snapshot:
             sizes = {
-                one.group: (one.byte_count, one.key_count, one.logical_bytes, one.stored_bytes)
-                for one in snapshot.groups()
+                group.group: (
+                    group.byte_count,
+                    group.key_count,
+                    group.logical_bytes,
+                    group.stored_bytes,
+                )
+                for group in snapshot.groups()
             }
         damaged, differences = self._tables.damaged.copy(), self._peers.comparer.differences
         return [
             TableFigures(
                 name,
-                int((one.core.last_index - one.log.compacted_index) * entry_bytes),
-                *sizes.get(one.id, (0, 0, 0, 0)),
-                *(one.core.leader, one.core.term, one.core.committed, one.applied),
-                one.failure
+                int((replica.core.last_index - replica.log.compacted_index) * entry_bytes),
+                *sizes.get(replica.id, (0, 0, 0, 0)),
+                *(replica.core.leader, replica.core.term, replica.core.committed, replica.applied),
+                replica.failure
                 or ("a part of its data is damaged" if name in damaged else "")
-                or differences.get(one.id, ""),
+                or differences.get(replica.id, ""),
             )
-            for name, one in [*self._tables.intact.items(), *damaged.items()]
+            for name, replica in [*self._tables.intact.items(), *damaged.items()]
         ]
 
 

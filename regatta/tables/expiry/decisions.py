@@ -182,4 +182,4 @@ class Decisions:
     def late_ms(self, now_ms: int) -> int:
         """Return how long expiry is overdue in the tables that this node leads."""
         led = [table for table in self.tables.values() if table.leads]
-        return max([0, *(now_ms - max(one.first_ms, one.clean_ms) for one in led)])
+        return max([0, *(now_ms - max(expiries.first_ms, expiries.clean_ms) for expiries in led)])

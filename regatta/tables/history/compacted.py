@@ -67,7 +67,7 @@ def has_no_change(reader: LogReader, last_index: int, floor: int, keys: Keys | N
     """Return whether one read shows that a reader gets nothing up to the revision *floor*."""
     if keys is None:
         batches = reader.batches(last_index, floor).batches
-        entries = decode_logged(b"".join(one.entries for one in batches)).sequence
+        entries = decode_logged(b"".join(batch.entries for batch in batches)).sequence
         is_complete = bool(batches) and batches[-1].revision >= floor
         return is_complete and all(entry.type == Command.DUMMY for entry in entries)
     found = reader.changes(last_index, limits.compacted_backlog_bytes_max, keys, keys_only=True)

@@ -156,7 +156,7 @@ def open_across_swaps(
 ) -> LogReader:
     """Return a reader on the line of a position, or on the next line if it is at the end."""
     line, following, ahead = table, table, None
-    for swap in takewhile(lambda one: not one.changes(keys), swaps_of(snapshot, table)):
+    for swap in takewhile(lambda swap: not swap.changes(keys), swaps_of(snapshot, table)):
         if position.revision < swap.revision:
             line, following, ahead = swap.table_before(table), line, swap
         elif position.incarnation in (b"", line.incarnation):

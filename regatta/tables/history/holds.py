@@ -51,7 +51,7 @@ class Holds:
     def oldest(self, name: bytes) -> int:
         """Return the oldest revision of a table that is held, or NO_HOLD."""
         holds = self._tables.get(name)
-        return min(one.revision for one in holds.all) if holds else NO_HOLD
+        return min(hold.revision for hold in holds.all) if holds else NO_HOLD
 
     @asynccontextmanager
     async def hold(self, name: bytes) -> AsyncIterator[Hold]:

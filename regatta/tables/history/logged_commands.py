@@ -16,8 +16,10 @@ from regatta.pb.mvcc_pb2 import DESCRIPTOR, Command
 
 def _make_decoder() -> Callable[[bytes], Command]:
     file = FileDescriptorProto.FromString(DESCRIPTOR.serialized_pb)
-    (command,) = (one for one in file.message_type if one.name == Command.DESCRIPTOR.name)
-    (txn,) = (one for one in command.field if one.number == Command.TXN_FIELD_NUMBER)
+    (command,) = (
+        message for message in file.message_type if message.name == Command.DESCRIPTOR.name
+    )
+    (txn,) = (field for field in command.field if field.number == Command.TXN_FIELD_NUMBER)
     txn.type = FieldDescriptorProto.TYPE_BYTES
     txn.ClearField("type_name")
     added = DescriptorPool().AddSerializedFile(file.SerializeToString())

@@ -24,14 +24,14 @@ def pinned_sizes(
 
     If the eras fit into *spare_bytes* with all their records, nothing is read.
     """
-    sizes = {one.table_id: one.undo_bytes for one in eras}
-    if sum(one.needed_bytes(one.undo_bytes) for one in eras) <= spare_bytes:
+    sizes = {era.table_id: era.undo_bytes for era in eras}
+    if sum(era.needed_bytes(era.undo_bytes) for era in eras) <= spare_bytes:
         return sizes
-    partly_pinned = [one for one in eras if one.era.floor < one.revision]
-    for one in partly_pinned:
+    partly_pinned = [era for era in eras if era.era.floor < era.revision]
+    for era in partly_pinned:
         count_max = limits.undo_measured_max // len(partly_pinned)
         with suppress(DataLoss):  # a damaged table must not affect the others
-            sizes[one.table_id] = yield from pinned_size(snapshot, one, count_max)
+            sizes[era.table_id] = yield from pinned_size(snapshot, era, count_max)
     return sizes
 
 

@@ -38,7 +38,7 @@ class ProtectedEra(NamedTuple):
     @property
     def reserved_bytes(self) -> int:
         """The space that the protected changes were promised."""
-        expected = [one.byte_count for one in self.points]
+        expected = [point.byte_count for point in self.points]
         # Changes that have failed take no space, but one may still be under way.
         most = self.undo_bytes + (max(expected) if self.last is None else self.table_bytes)
         return max(self.table_bytes, min(sum(expected), most))
@@ -51,7 +51,7 @@ class ProtectedEra(NamedTuple):
         for revision, points in groupby(self.points, attrgetter("revision")):
             # Each change takes a revision, so any further points are attempts that had no effect.
             change_count = max(1, newest - revision)
-            total += sum(nlargest(change_count, (one.byte_count for one in points)))
+            total += sum(nlargest(change_count, (point.byte_count for point in points)))
         return total
 
     @property
@@ -64,7 +64,7 @@ class ProtectedEra(NamedTuple):
 
         *pinned_bytes* of its undo records follow a point. The next change adds *next_bytes*.
         """
-        awaited = (one.byte_count for one in self.points if one.revision >= self.era.changed)
+        awaited = (point.byte_count for point in self.points if point.revision >= self.era.changed)
         other_bytes = max([next_bytes, *awaited]) if self.last is None else self.table_bytes
         return max(self.reserved_bytes, pinned_bytes + other_bytes)
 
@@ -109,7 +109,9 @@ def trim_plan(timeline: Timeline, usage: HistoryUsage, eras: Sequence[ProtectedE
         rest = history_usage(timeline.snapshot, timeline.name, era.revision)
         if rest and rest.oldest_revision >= era.revision:
             spare_bytes -= era.undo_bytes
-            following = next((one for one in revisions if one > rest.oldest_revision), NO_HOLD)
+            following = next(
+                (revision for revision in revisions if revision > rest.oldest_revision), NO_HOLD
+            )
             stretch = Stretch(rest.step_bytes, era.revision, following)
             last_resorts.append((era.unplanned_bytes, stretch))
     return TrimPlan(spare_bytes, oldest_spare(timeline, usage, eras), last_resorts)

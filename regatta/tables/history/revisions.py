@@ -91,7 +91,9 @@ def segments(snapshot: ReadSnapshot, table: TableState) -> Iterator[Segment]:
 
 def segment_after(snapshot: ReadSnapshot, table: TableState, index: int) -> Segment:
     """Return the segment with the entry after *index*, which the log must still have."""
-    return next(one for one in segments(snapshot, table) if one.start.last_index <= index)
+    return next(
+        segment for segment in segments(snapshot, table) if segment.start.last_index <= index
+    )
 
 
 def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
@@ -101,9 +103,11 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
     """
     low = known_effects_begin(snapshot, replica, table)
     segment = next(
-        one
-        for one in segments(snapshot, table)
-        if revision >= one.floor or one.start.last_index < low or not one.start.last_index
+        segment
+        for segment in segments(snapshot, table)
+        if revision >= segment.floor
+        or segment.start.last_index < low
+        or not segment.start.last_index
     )
     low = max(low, segment.start.last_index)
     if not segment.is_followed:
@@ -170,7 +174,7 @@ def line_of(snapshot: ReadSnapshot, table: TableState) -> int:
     if begin <= table.applied_index:
         return begin
     earlier = (swap.begin for swap in swaps_back(snapshot, table.group, begin))
-    return next((one for one in earlier if one <= table.applied_index), begin)
+    return next((index for index in earlier if index <= table.applied_index), begin)
 
 
 def swaps_of(snapshot: ReadSnapshot, table: TableState) -> Iterator[Swap]:
@@ -192,7 +196,7 @@ def lines_of(snapshot: ReadSnapshot, table: TableState) -> Iterator[TableState]:
 
 def last_promotion(snapshot: ReadSnapshot, table: TableState) -> Promotion | None:
     """Return the last boundary between segments, also if it precedes a linked swap."""
-    return next(filter(None, (one.meta.promotion for one in lines_of(snapshot, table))), None)
+    return next(filter(None, (line.meta.promotion for line in lines_of(snapshot, table))), None)
 
 
 def known_effects_begin(snapshot: ReadSnapshot, replica: Replica, table: TableState) -> int:

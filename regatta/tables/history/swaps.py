@@ -66,7 +66,9 @@ def decoded(index: int, record: bytes) -> Swap:
     finish = Command.FromString(record[LINK.size :])
     was_followed = finish.restore.purpose == Command.Restore.FOLLOWER_COPY
     if was_followed:
-        changed = [Span.of(one.key, one.range_end) for one in finish.restore.changed]
+        changed = [
+            Span.of(key_range.key, key_range.range_end) for key_range in finish.restore.changed
+        ]
     else:
         changed = [Span.of(finish.kv.key, finish.range_end)]
     return Swap(

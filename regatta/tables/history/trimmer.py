@@ -142,7 +142,10 @@ class HistoryTrimmer:
 
     def _protected_bytes(self, name: bytes) -> int:
         """Estimate how much of a table's history its undo points need."""
-        kept, expected_bytes = self._kept[name], sum(one.byte_count for one in self.points[name])
+        kept, expected_bytes = (
+            self._kept[name],
+            sum(point.byte_count for point in self.points[name]),
+        )
         total_bytes = kept.usage.byte_count
         return max(total_bytes - kept.plan.spare_bytes, min(expected_bytes, total_bytes))
 
@@ -151,9 +154,9 @@ class HistoryTrimmer:
         now_ms = self.now_ms()
         latest_ms = now_ms + int(1000 * limits.undo_heard_s_max)
         accepted = (
-            one._replace(until_ms=min(one.until_ms, latest_ms))
-            for one in points
-            if one.byte_count <= self._bytes_max
+            point._replace(until_ms=min(point.until_ms, latest_ms))
+            for point in points
+            if point.byte_count <= self._bytes_max
         )
         heard = undo_points.merged(self.heard_points, accepted, now_ms)
         if heard != self.heard_points:
@@ -172,7 +175,7 @@ class HistoryTrimmer:
             self._stale.update(name for name in old | new if old.get(name) != new.get(name))
             self.points, self._points_record = new, record
             self._points_until_ms = min(
-                (one.until_ms for some in new.values() for one in some), default=math.inf
+                (point.until_ms for some in new.values() for point in some), default=math.inf
             )
         self._set_budget(self.budget)
 
@@ -243,7 +246,7 @@ class HistoryTrimmer:
         # Writes continue while the trimmer is waiting, so the data thread's own limit is higher.
         slack = min(limits.history_trim_steps_max * limits.history_trim_bytes, self._margin_bytes)
         # A protected change must be recorded even if older history has not made room yet.
-        expected = (one.byte_count for some in self.points.values() for one in some)
+        expected = (point.byte_count for some in self.points.values() for point in some)
         spare_bytes = max(self._unused_bytes - self.budget, 0)
         slack += min(max(expected, default=0), self.budget, spare_bytes)
         self._machine.limit_history(self.budget and self.budget + slack)
@@ -277,7 +280,7 @@ class HistoryTrimmer:
         if old is None or old.due_ms != new.due_ms or new.due_ms <= self.now_ms():
             heapq.heappush(self._due, (new.due_ms, name))
         if len(self._due) > 2 * len(self._kept) + tables_per_iteration:
-            self._due = sorted((kept.due_ms, one) for one, kept in self._kept.items())
+            self._due = sorted((kept.due_ms, name) for name, kept in self._kept.items())
 
     def _load(self, snapshot: ReadSnapshot, name: bytes) -> RetainedHistory | None:
         try:
@@ -304,7 +307,7 @@ class HistoryTrimmer:
         if option != HISTORY_OFF:  # the node's default does not apply to a deleted table's setting
             for ended in timeline.deletions():
                 if self.bounds.retention_ms(ended.options.history_retention_ms):
-                    return [one for one in points if one.revision <= ended.last]
+                    return [point for point in points if point.revision <= ended.last]
         return []
 
     # Deciding.
@@ -319,7 +322,7 @@ class HistoryTrimmer:
             self._evict(name, spares[name], share)
         if not spares:  # the table that has outgrown its reservation most loses its oldest point
             _, stretch, name = max(
-                (*one, name) for name, plan in plans.items() for one in plan.last_resorts
+                (*resort, name) for name, plan in plans.items() for resort in plan.last_resorts
             )
             log.warning(
                 "the history budget is used up: table %s can no longer be rolled back to its "

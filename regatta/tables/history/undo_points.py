@@ -48,7 +48,7 @@ def read(stored: bytes) -> list[UndoPoint]:
 
 def replace_command(before: bytes, points: Iterable[UndoPoint]) -> Command:
     """Return the command that replaces the stored record *before*, which may be empty."""
-    content = b"".join(POINT.pack(*one[1:], len(one.name)) + one.name for one in points)
+    content = b"".join(POINT.pack(*point[1:], len(point.name)) + point.name for point in points)
     index = HEAD.unpack_from(before.ljust(HEAD.size, b"\0"))[0]
     value = HEAD.pack(index, zlib.crc32(content)) + content
     return Command(type=Command.PUT, kv=KeyValue(key=key, value=value))
@@ -57,7 +57,7 @@ def replace_command(before: bytes, points: Iterable[UndoPoint]) -> Command:
 def by_name(points: Iterable[UndoPoint], now_ms: int) -> dict[bytes, list[UndoPoint]]:
     """Return the points that have not expired, by table and in the order of their revisions."""
     found: dict[bytes, list[UndoPoint]] = {}
-    for point in sorted(one for one in points if one.until_ms > now_ms):
+    for point in sorted(point for point in points if point.until_ms > now_ms):
         found.setdefault(point.name, []).append(point)
     return found
 
@@ -68,9 +68,9 @@ def merged(own: Iterable[UndoPoint], others: Iterable[UndoPoint], now_ms: int) -
     count = sum(map(len, found.values()))
     for point in others:
         old = found.get(point.name, [])
-        if point.until_ms <= now_ms or any(one.covers(point) for one in old):
+        if point.until_ms <= now_ms or any(other.covers(point) for other in old):
             continue
-        new = [*(one for one in old if not point.covers(one)), point]
+        new = [*(other for other in old if not point.covers(other)), point]
         new_count = count + len(new) - len(old)
         if len(new) <= limits.undo_points_per_table_max and new_count <= limits.undo_points_max:
             found[point.name], count = new, new_count

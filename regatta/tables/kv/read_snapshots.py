@@ -249,7 +249,7 @@ class Snapshots:
         """If the queue is full, reject the newest read of the client with the most queued reads."""
         if self._waiting_count < limits.snapshot_waiters_max:
             return
-        longest = max(self._waiting, key=lambda one: len(self._waiting[one]))
+        longest = max(self._waiting, key=lambda waiter: len(self._waiting[waiter]))
         if len(self._waiting[longest]) <= len(self._waiting.get(client, ())) + 1:
             raise ResourceExhausted(all_taken, reason=Reason.OVERLOADED)
         self._refuse(next(reversed(self._waiting[longest])))
@@ -269,7 +269,7 @@ class Snapshots:
             if not found:
                 return
             # On a tie, max() returns the oldest.
-            self._expire(max(found, key=lambda one: self._held_count[one.client]), needed)
+            self._expire(max(found, key=lambda held: self._held_count[held.client]), needed)
 
     # Reading.
 

@@ -74,6 +74,6 @@ async def key_revisions(plan: RollbackPlan) -> dict[bytes, int]:
         async with plan.engine.reading(plan.client) as reading:
             _, scan = await reading.begin(start)
             listed, _, _, key = scan.take()
-        for one in RollbackResponse.FromString(listed).differences:
-            revisions[one.key] = one.after.mod_revision
+        for difference in RollbackResponse.FromString(listed).differences:
+            revisions[difference.key] = difference.after.mod_revision
     return revisions

@@ -61,7 +61,9 @@ class RollbackPlan:
 
     def _scan(self, snapshot: ReadSnapshot, key: bytes, listed_max: int) -> DiffScan:
         timeline = Timeline(snapshot, self.name)
-        now, earlier = (timeline.view(Moment(one)) for one in (self.revision, self.to_revision))
+        now, earlier = (
+            timeline.view(Moment(revision)) for revision in (self.revision, self.to_revision)
+        )
         ended = era_from(snapshot, self.name, earlier.revision, or_detached=True)
         era = (ended or readable(timeline.table)).era
         _, changed_ms = change_before(snapshot, earlier.table_id, earlier.revision + 1)
@@ -80,9 +82,9 @@ class RollbackPlan:
             listed, puts, deletes, rest = scan.take()
             changed = scan.changed_range()
         summary = RollbackResponse.FromString(listed)
-        for one in summary.differences:
-            if 0 < one.after.deadline_ms <= self.now_ms:
-                one.after.deadline_ms = one.before.deadline_ms
+        for difference in summary.differences:
+            if 0 < difference.after.deadline_ms <= self.now_ms:
+                difference.after.deadline_ms = difference.before.deadline_ms
         summary.created, summary.changed = scan.created, scan.changed
         summary.deleted, summary.expired, summary.locks = scan.deleted, scan.expired, scan.locks
         return Writes(puts, deletes, summary, changed, scan.added_bytes), rest
@@ -129,7 +131,9 @@ def transaction(plan: RollbackPlan, all_writes: list[Writes], *, force: bool) ->
     command = Command(table=plan.name, type=Command.TXN, time_ms=plan.now_ms)
     txn, leases = command.txn, set()
     for writes in all_writes:
-        puts, deletes = (Command.FromString(one).batch for one in (writes.puts, writes.deletes))
+        puts, deletes = (
+            Command.FromString(encoded).batch for encoded in (writes.puts, writes.deletes)
+        )
         for pair in (*puts, *deletes):
             if force and pair.deadline_ms != KEEP_TTL:
                 continue

@@ -155,7 +155,7 @@ async def survey(plan: RollbackPlan, *, force: bool, must_stage: bool) -> Rollba
         table = readable(snapshot.find(plan.name))
     if response.is_staged:
         return RollbackSurvey(response, table, added_bytes, b"", WHOLE_TABLE)
-    changed = b"".join(one.deletes + one.puts for one in kept)
+    changed = b"".join(writes.deletes + writes.puts for writes in kept)
     return RollbackSurvey(response, table, added_bytes, command, changed)
 
 

@@ -133,10 +133,10 @@ def make_catalogue(snapshot: ReadSnapshot, request: ChunkRequest) -> ChunkRespon
     content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
         [
             TABLE_HEAD.pack(
-                one.group, one.first_index, one.incarnation, len(one.name), flags_of(one)
+                table.group, table.first_index, table.incarnation, len(table.name), flags_of(table)
             )
-            + one.name
-            for one in tables
+            + table.name
+            for table in tables
         ]
     )
     for kind, record in (

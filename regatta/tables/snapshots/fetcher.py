@@ -102,7 +102,9 @@ class Fetcher:
     def transferred_bytes(self) -> tuple[int, int]:
         """Copied bytes and total bytes of the tables that are being copied."""
         found = self._progress.values()
-        return sum(one.transferred_bytes for one in found), sum(one.table_bytes for one in found)
+        return sum(progress.transferred_bytes for progress in found), sum(
+            progress.table_bytes for progress in found
+        )
 
     def start_transfer(self, replica: Replica, *, force: bool = False) -> asyncio.Task[None]:
         """Start a snapshot transfer for *replica*, or return the task of the running transfer.

@@ -75,7 +75,7 @@ class StagedTable:
         self.ignores_conflicts = False  # writes to the keys of `copy` do not discard it
         self.author, self._slot = author, 0
         self._reserved = 0  # the revision that the first step reserves for the swap
-        self._displaces = 1 | sum(1 << one for one in Purpose if not outranks(one, purpose))
+        self._displaces = 1 | sum(1 << other for other in Purpose if not outranks(other, purpose))
         self._pending: deque[tuple[StagingStep, asyncio.Future[Applied]]] = deque()
 
     # State.
@@ -164,7 +164,9 @@ class StagedTable:
     def _choose_slot(self, snapshot: ReadSnapshot) -> None:
         """Choose a free slot for a dry run, or else that of the oldest one."""
         records = {slot: snapshot.restoring(self.replica.id, slot) for slot in DRY_RUN_SLOTS}
-        table_id, self._slot = min((one.table_id if one else 0, at) for at, one in records.items())
+        table_id, self._slot = min(
+            (record.table_id if record else 0, at) for at, record in records.items()
+        )
         self._displaces = 1 << Purpose.DRY_RUN if table_id else 0
 
     # Steps.

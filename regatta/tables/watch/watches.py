@@ -157,7 +157,7 @@ class Watches:
         assert self.continuer is not None
         found = self._tables.get(replica)
         if found is None:
-            for other in [one for one in self._tables if one.is_deleted]:
+            for other in [table for table in self._tables if table.is_deleted]:
                 if not self._tables[other].native.count:
                     del self._tables[other]
             confirmer = ProgressConfirmer(replica, self._leaders, self._catch_up, self.origin_of)

@@ -315,7 +315,9 @@ class TableWatch:
             self._resumed = max(self._resumed, self._listing.position)
         if self._revision >= self._resumed[0]:
             self._resumed = (0, 0)
-        return found if self._last_key is None else [one + self._state_token for one in found]
+        return (
+            found if self._last_key is None else [message + self._state_token for message in found]
+        )
 
     def _read(self, *, is_recent: bool) -> list[bytes]:
         """Read changes from the stored log, then more of the state if needed. Runs in a thread.
@@ -387,7 +389,7 @@ def line_at(snapshot: ReadSnapshot, table: TableState, index: int) -> TableState
     """Return *table*, or its state at the end of the earlier line that has an index."""
     if index >= line_of(snapshot, table):
         return table
-    ending = next((one for one in swaps_of(snapshot, table) if one.begin <= index), None)
+    ending = next((swap for swap in swaps_of(snapshot, table) if swap.begin <= index), None)
     return ending.table_before(table) if ending else table
 
 

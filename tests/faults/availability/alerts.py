@@ -49,9 +49,9 @@ class Prometheus(Program):
         with urlopen(url, timeout=TIMEOUT_S) as response:
             alerts = json.load(response)["data"]["alerts"]
         return sorted(
-            f"{one['labels']['alertname']}: {one['annotations']['summary']}"
-            for one in alerts
-            if one["state"] == "firing"
+            f"{alert['labels']['alertname']}: {alert['annotations']['summary']}"
+            for alert in alerts
+            if alert["state"] == "firing"
         )
 
 

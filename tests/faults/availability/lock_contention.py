@@ -167,7 +167,7 @@ def judge_writes(signs: list[Sign]) -> Iterator[str]:
     """Yield an error for each write that succeeded after a newer holder took over."""
     tokens = {sign.token for sign in signs}
     for sign in signs:
-        if sign.what == "written" and any(sign.token < one < sign.revision for one in tokens):
+        if sign.what == "written" and any(sign.token < token < sign.revision for token in tokens):
             yield f"{sign}, after a newer holder"
 
 

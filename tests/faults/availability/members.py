@@ -54,8 +54,8 @@ def change_all(driver: Driver) -> None:
     address = f"127.0.0.1:{moved.raft_port}"
     wait_until(
         lambda: any(
-            one.address == address
-            for one in call_members(driver.nodes[4], "List", ListMembersRequest()).members
+            member.address == address
+            for member in call_members(driver.nodes[4], "List", ListMembersRequest()).members
         ),
         "the new address",
     )

@@ -67,7 +67,7 @@ class Pulse:
         if kind == "write":
             self._acknowledged.append(call.result().header.revision)
         elif kind == "linearizable read":
-            found = max((one.mod_revision for one in call.result().kvs), default=0)
+            found = max((pair.mod_revision for pair in call.result().kvs), default=0)
             if found < due:
                 self.stale_reads.append(f"revision {found} was read after {due} was acknowledged")
 

@@ -47,7 +47,7 @@ class Verdict:
         return (
             f"{'; '.join(self.faults)}\n{counts}\nlongest pause {self.longest_pause_s:.1f} s; "
             f"{self.contest}\n"
-            + "\n".join([*self.problems, *(f"slow: {one}" for one in self.delays)])
+            + "\n".join([*self.problems, *(f"slow: {delay}" for delay in self.delays)])
         )
 
     def note_pulse(self, pulse: Pulse, history: dict[float, str]) -> None:

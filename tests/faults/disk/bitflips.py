@@ -59,7 +59,7 @@ def commands() -> list[list[Command]]:
 
 def expected_pairs() -> dict[bytes, bytes]:
     """Return the keys and values that a node has after all commands."""
-    found = {one.kv.key: one.kv.value for batch in commands() for one in batch if one.kv.value}
+    found = {pair.kv.key: pair.kv.value for batch in commands() for pair in batch if pair.kv.value}
     return {key: value for key, value in found.items() if not b"key-001000" <= key < b"key-001900"}
 
 

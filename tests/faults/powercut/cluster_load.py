@@ -85,7 +85,7 @@ class ClusterLoad:
         for node in self._nodes:
             node.wait_until_serving()
         channels = [node.aio_channel() for node in self._nodes]
-        self._stubs = {number: KV(one) for number, one in zip(NODES, channels, strict=True)}
+        self._stubs = {number: KV(channel) for number, channel in zip(NODES, channels, strict=True)}
         clients = [asyncio.create_task(self._write()) for _ in range(client_count)]
         try:
             await self._wait_for_writes(clients)

@@ -53,7 +53,7 @@ async def feed(engine: Engine, notes: int) -> None:
     Each batch is proposed twice, concurrently with others, and is rejected the second time.
     """
     for turn in itertools.count(1):
-        stored = {one.partition: one.next for one in engine.positions(TABLE)}
+        stored = {position.partition: position.next for position in engine.positions(TABLE)}
         await asyncio.gather(
             *[feed_partition(engine, notes, n, stored.get(n, 0), turn % 4) for n in PARTITIONS]
         )
@@ -64,9 +64,11 @@ async def feed_partition(engine: Engine, notes: int, partition: int, first: int,
     """Propose concurrent batches of up to *size* records."""
     begins = [first, first + size, first + 2 * size]
     commands = [batch(partition, begin, begin + size) for begin in begins]
-    payloads = [Command(type=Command.SEQUENCE, sequence=[one]) for one in commands for _ in (1, 2)]
+    payloads = [
+        Command(type=Command.SEQUENCE, sequence=[command]) for command in commands for _ in (1, 2)
+    ]
     outcomes = await asyncio.gather(
-        *[apply_batch(engine, TABLE, one.SerializeToString()) for one in payloads],
+        *[apply_batch(engine, TABLE, payload.SerializeToString()) for payload in payloads],
         return_exceptions=True,
     )
     refused = [isinstance(outcome, Aborted) for outcome in outcomes]
@@ -77,14 +79,17 @@ async def feed_partition(engine: Engine, notes: int, partition: int, first: int,
 def check_fed(positions: list[Position], pairs: dict[bytes, bytes], fed: dict[int, int]) -> None:
     """Assert that *pairs* match *positions*, which must have reached the offsets in *fed*."""
     expected: dict[bytes, bytes] = {}
-    for one in positions:
-        skipped_count = sum(map(is_skipped, range(one.next)))
-        assert (one.applied, one.skipped) == (one.next - skipped_count, skipped_count), one
-        for offset in itertools.filterfalse(is_skipped, range(one.next)):
-            expected[key_of(one.partition, offset)] = b"%d" % offset
+    for position in positions:
+        skipped_count = sum(map(is_skipped, range(position.next)))
+        assert (position.applied, position.skipped) == (
+            position.next - skipped_count,
+            skipped_count,
+        ), position
+        for offset in itertools.filterfalse(is_skipped, range(position.next)):
+            expected[key_of(position.partition, offset)] = b"%d" % offset
             if is_delete(offset):
-                del expected[key_of(one.partition, offset)]
+                del expected[key_of(position.partition, offset)]
     assert pairs == expected, f"{positions} with {pairs}"
-    found = {one.partition: one.next for one in positions}
+    found = {position.partition: position.next for position in positions}
     for partition, reported in fed.items():
         assert found.get(partition, 0) >= reported, f"{positions} after {fed} was acknowledged"

@@ -166,8 +166,8 @@ def test_cluster_of_daemons_starts_after_power_cuts(
         except Exception as error:
             return f"{type(error).__name__}: {error}"
         finally:
-            for one in nodes:
-                one.kill_9()
+            for other in nodes:
+                other.kill_9()
         return ""
 
     cuts = choose(recordings[0], DAEMON_CUT_COUNT, random.Random(SEED))

@@ -166,7 +166,9 @@ def test_history_survives_power_cuts(
 ) -> None:
     for number, recording in enumerate(recordings):
         replay, seed = Replay(recording), f"{SEED}/{number}"
-        during = [(one, activity) for one in replay.positions() if getattr(replay, activity)]
+        during = [
+            (position, activity) for position in replay.positions() if getattr(replay, activity)
+        ]
         cuts = sorted(random.Random(seed).choices(during, k=CUT_COUNT // 4 // len(recordings)))
         outcome = cut_power(recording, cuts, seed, scratch, problem_after_cut)
         print(f"{len(cuts)} cuts; {len(replay.past().states)} known revisions in the end")
@@ -198,7 +200,7 @@ def test_daemon_starts_after_power_cuts(
 
 
 def one_revision_earlier(past: KnownPast) -> None:
-    past.states = [one._replace(revision=one.revision - 1) for one in past.states]
+    past.states = [state._replace(revision=state.revision - 1) for state in past.states]
 
 
 def without_trimming(past: KnownPast) -> None:
@@ -214,7 +216,9 @@ def test_wrong_and_missing_history_is_noticed(
     recordings: list[Recording], scratch: Path, falsify: Callable[[KnownPast], None], message: str
 ) -> None:
     def problem(root: Path, recording: Recording, expected: Expectation) -> str:
-        expected.past.states = [one for one in expected.past.states if one.table == REWOUND_TABLE]
+        expected.past.states = [
+            state for state in expected.past.states if state.table == REWOUND_TABLE
+        ]
         falsify(expected.past)
         return problem_after_cut(root, recording, expected)
 
@@ -268,7 +272,7 @@ def test_power_cuts_lose_writes_without_journal_syncs(
     print("\n".join(outcome.problems[:5]))
     # Either acknowledged writes are missing, or the data is ahead of the log.
     losses = ("HistoryError: missing", "entries are applied")
-    assert [one for one in outcome.problems if any(loss in one for loss in losses)]
+    assert [problem for problem in outcome.problems if any(loss in problem for loss in losses)]
 
 
 class WithoutDataSyncs(Disk):

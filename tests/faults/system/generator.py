@@ -135,10 +135,10 @@ def generate(
         chosen += random_operations(draw, draw.randrange(2))
     chosen = [*required, *chosen, *["backup"] * (draw.random() < 0.15)]  # it checks the others
     chosen = list(dict.fromkeys(chosen + ["upgrade"] * bool(release)))
-    used = {*chain(chosen, *pairs), *(Step.parse(one).name for one in backgrounds)}
+    used = {*chain(chosen, *pairs), *(Step.parse(background).name for background in backgrounds)}
     setup = choose_setup(draw, style, {OPERATIONS[name].needs for name in used})
     limits = {name: draw.choice(values) for name, values in LIMITS.items() if draw.random() < 0.5}
-    flags = {name: value for one in FLAGS if draw.random() < 0.4 for name, value in one.items()}
+    flags = {name: value for flag in FLAGS if draw.random() < 0.4 for name, value in flag.items()}
     if "recopy" in used:  # it needs several nodes, chunks and moments
         setup["region" if "region" in setup else "hub"] = 3
         limits |= {
@@ -156,12 +156,12 @@ def generate(
     }
     setup = {name: value for name, value in setup.items() if value}
     return with_upgrades(
-        Script(setup, limits, flags, tuple(one for one in steps if one.name not in omitted))
+        Script(setup, limits, flags, tuple(step for step in steps if step.name not in omitted))
     )
 
 
 def usual_operations() -> list[str]:
-    return [name for name, one in OPERATIONS.items() if one.needs != "release"]
+    return [name for name, operation in OPERATIONS.items() if operation.needs != "release"]
 
 
 def random_operations(draw: Random, count: int) -> list[str]:
@@ -180,7 +180,7 @@ def pairs_for(seed: int) -> list[tuple[str, str]]:
     """Return the pairs of a wide seed. Chance alone would not bring rare operations together."""
     pairs, (turn, rest) = all_pairs(), divmod(seed, WIDE_PERIOD)
     indexes = range(turn * PAIRS_PER_SEED, (turn + 1) * PAIRS_PER_SEED)
-    return [] if rest else [pairs[one % len(pairs)] for one in indexes]
+    return [] if rest else [pairs[index % len(pairs)] for index in indexes]
 
 
 def choose_setup(draw: Random, style: Style, needs: set[str]) -> dict:
@@ -269,7 +269,7 @@ class StepChooser:
         if "at" in self._plain:
             return {"at": places[0]}
         if not self._chance(self._style.focus) or (self._at == "leader" and places is FOLLOWER):
-            self._at = self._draw.choice([one for one in places if one not in self._absent])
+            self._at = self._draw.choice([place for place in places if place not in self._absent])
         return {"at": self._at}
 
     def _arguments(self, name: str, given: dict) -> dict:
@@ -291,4 +291,7 @@ class StepChooser:
 
 def step_of(name: str, arguments: dict) -> Step:
     defaults = {key: values[0] for key, values in OPERATIONS[name].choices.items()}
-    return Step(name, {key: one for key, one in arguments.items() if one != defaults.get(key)})
+    return Step(
+        name,
+        {key: argument for key, argument in arguments.items() if argument != defaults.get(key)},
+    )

@@ -129,12 +129,16 @@ class Ledger:
         versions = self.versions[table]
         return [
             *(
-                one.parent
-                for one in versions
-                if one.before.revision < revision < one.state.revision
+                version.parent
+                for version in versions
+                if version.before.revision < revision < version.state.revision
             ),
-            *(one for one in versions if one.state.revision < revision <= one.last_revision),
-            *(one for one in versions if one.state.revision == revision),
+            *(
+                version
+                for version in versions
+                if version.state.revision < revision <= version.last_revision
+            ),
+            *(version for version in versions if version.state.revision == revision),
         ]
 
     def record(self, cluster: str, sighting: Sighting) -> Entry | None:
@@ -187,7 +191,7 @@ class Ledger:
             state,
         )
         candidates = self.at(table, state.revision)
-        equal = [one for one in candidates if self._is_copy(table, state, one)]
+        equal = [candidate for candidate in candidates if self._is_copy(table, state, candidate)]
         Invariant.AGREEMENT.check(
             equal,
             "a follower has a state that its table never had",
@@ -197,7 +201,7 @@ class Ledger:
                 "to",
                 state,
                 "instead of",
-                *(one.state for one in candidates),
+                *(candidate.state for candidate in candidates),
             ),
         )
         version = next((one for one in reversed(equal) if head.version in one.lineage()), equal[-1])
@@ -319,7 +323,7 @@ class Ledger:
 
     def forfeit_table(self, cluster: str, table: str) -> None:
         """Give up the versions that no other cluster has."""
-        others = [self.head(one, table).version for one in list(self.logs) if one != cluster]
+        others = [self.head(log, table).version for log in list(self.logs) if log != cluster]
         kept = {version for head in others for version in head.lineage()}
         for version in self.head(cluster, table).version.lineage():
             version.is_forfeited |= version not in kept

@@ -33,7 +33,7 @@ class Membership:
 
     @property
     def is_in_doubt(self) -> bool:
-        return not all(one.has_ended for one in self._possible)
+        return not all(candidate.has_ended for candidate in self._possible)
 
     def assume(self, node: int, role: str = ABSENT, *, is_drained: bool = False) -> None:
         self._possible += [
@@ -44,7 +44,9 @@ class Membership:
     @contextmanager
     def attempt(self, *effects: Assignment) -> Iterator[None]:
         """Note the outcome of the request that the block sends."""
-        outdated = [old for old in self._possible if any(one.overwrites(old) for one in effects)]
+        outdated = [
+            old for old in self._possible if any(effect.overwrites(old) for effect in effects)
+        ]
         self._possible += effects
         try:
             yield
@@ -57,14 +59,16 @@ class Membership:
             effect.has_ended = True
 
     def _exclude(self, assignments: Sequence[Assignment]) -> None:
-        self._possible = [one for one in self._possible if one not in assignments]
+        self._possible = [candidate for candidate in self._possible if candidate not in assignments]
 
     def check(self, members: Mapping[int, MemberStatus]) -> None:
         """Check the members after all changes have finished, and continue from them."""
-        actual = {(one.node, ROLE): ABSENT for one in self._possible}
+        actual = {(candidate.node, ROLE): ABSENT for candidate in self._possible}
         for node, member in members.items():
             actual |= {(node, ROLE): member.role, (node, IS_DRAINED): member.is_drained}
-        possible = {((one.node, one.attribute), one.value) for one in self._possible}
+        possible = {
+            ((candidate.node, candidate.attribute), candidate.value) for candidate in self._possible
+        }
         Invariant.EFFECTS.check(
             not self.is_known or actual.items() <= possible,
             "the members do not match the outcomes of their changes",

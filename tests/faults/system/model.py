@@ -61,7 +61,7 @@ def changes_only(change: Change, keys: Iterable[bytes]) -> bool:
 
 def fits_quota(change: Change) -> bool:
     def size(state: State) -> int:
-        return sum(len(key) + len(one.value) + 16 for key, one in state.records.items())
+        return sum(len(key) + len(record.value) + 16 for key, record in state.records.items())
 
     before, after = change[:2]
     _, bytes_max, keys_max = after.options
@@ -181,7 +181,9 @@ def renewing(prefix: bytes, ttl_s: float, *, adds_ttls: bool = False) -> Effect:
 def with_leased_keys(records: Records, keys: Iterable[bytes]) -> Writes:
     keys = set(keys)
     return {
-        key: None for key, one in records.items() if key in keys or lease_key(one.lease) in keys
+        key: None
+        for key, record in records.items()
+        if key in keys or lease_key(record.lease) in keys
     }
 
 
@@ -192,8 +194,8 @@ def revoking(lease: int) -> Effect:
 def expiry(change: Change) -> bool:
     due = [
         key
-        for key, one in change.before.records.items()
-        if key not in change.after.records and 0 < one.expires_ms <= change.applied_ms
+        for key, record in change.before.records.items()
+        if key not in change.after.records and 0 < record.expires_ms <= change.applied_ms
     ]
     return writing(lambda records: with_leased_keys(records, due))(change)
 
@@ -317,7 +319,9 @@ def restoring(saved: Saved) -> Effect:
             after.revision > before.revision
             and after.incarnation != before.incarnation
             and contents(after.records) == contents(saved.records)
-            and all(keeps_ttl(change, key) for key, one in saved.records.items() if one.expires_ms)
+            and all(
+                keeps_ttl(change, key) for key, record in saved.records.items() if record.expires_ms
+            )
             and after.options in ([before.options] if before.exists else saved.options)
         )
 

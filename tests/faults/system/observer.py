@@ -27,14 +27,14 @@ class Observer:
 
     @property
     def accepts_writes(self) -> bool:
-        return not all(one.meta.upstream for one in self._tables.values())
+        return not all(table.meta.upstream for table in self._tables.values())
 
     def look(self) -> None:
         now_ms = int(clock.unix_time() * 1000)
         with ReadSnapshot(self._environment) as snapshot:
             before, self._tables = (
                 self._tables,
-                {one.group: one for one in snapshot.groups() if one.name},
+                {group.group: group for group in snapshot.groups() if group.name},
             )
             for group, table in before.items():
                 if group not in self._tables:
@@ -57,9 +57,9 @@ def state_of(snapshot: ReadSnapshot, table) -> State:
         revision=upstream.revision if upstream and not upstream.was_own else table.local_revision,
         incarnation=table.incarnation,
         offsets={
-            one.partition: one.next
-            for one in snapshot.positions(table.group)
-            if one.partition < PARTITIONS  # librdkafka's mock broker has further, empty ones
+            position.partition: position.next
+            for position in snapshot.positions(table.group)
+            if position.partition < PARTITIONS  # librdkafka's mock broker has further, empty ones
         },
         is_closed=bool(table.closed_index),
         is_followed=bool(upstream),

@@ -33,8 +33,9 @@ END_S_MAX = 200  # for all operations to end, once faults have stopped
 def check_script(script: Script) -> None:
     """Raise ValueError for an unknown name, an invalid value, or an operation that cannot run."""
     known = {
-        name: {"next": 0, "abandon": 0} | {key: values[0] for key, values in one.choices.items()}
-        for name, one in OPERATIONS.items()
+        name: {"next": 0, "abandon": 0}
+        | {key: values[0] for key, values in operation.choices.items()}
+        for name, operation in OPERATIONS.items()
     }
     known |= {"setup": vars(Setup()), "limits": vars(limits), SETTLE.name: {}}
     for name, arguments in (
@@ -44,7 +45,7 @@ def check_script(script: Script) -> None:
     ):
         if name not in known:
             raise ValueError(f"unknown operation {name}")
-        if unknown := [one for one in arguments if one not in known[name]]:
+        if unknown := [argument for argument in arguments if argument not in known[name]]:
             raise ValueError(f"{name} has no argument {unknown[0]}")
         if name in OPERATIONS and (needs := OPERATIONS[name].needs) and not script.setup.get(needs):
             raise ValueError(f"{name} needs {needs} in the setup")
@@ -98,7 +99,9 @@ class Player:
             cluster.leader_urls = above.urls + above.leader_urls * world.setup.fallback
         for cluster in world.clusters.values():
             cluster.create()
-        await asyncio.gather(*(repair_members(world, one) for one in world.clusters.values()))
+        await asyncio.gather(
+            *(repair_members(world, cluster) for cluster in world.clusters.values())
+        )
         if world.is_local(world.setup.kafka, TOPIC):  # only if its cluster creates it as a follower
             await produce(Place(world, world.leader, 0, TOPIC), "a0-a0", tombstones=0)
             await world.until(

@@ -58,11 +58,12 @@ class Survey:
         texts = []
         for status in self.statuses[cluster]:
             stopped = [
-                one
-                for one in status.tables
-                if one.waits_for and (one.has_diverged or one.is_held or self._exists(one.name))
+                table
+                for table in status.tables
+                if table.waits_for
+                and (table.has_diverged or table.is_held or self._exists(table.name))
             ]
-            lags = [one.lag_s for one in status.tables if self._exists(one.name)]
+            lags = [other.lag_s for other in status.tables if self._exists(other.name)]
             texts += [
                 LAGS * (max(lags, default=0) > LAG_S_MAX),
                 status.problem,
@@ -120,11 +121,11 @@ class Survey:
     @property
     def is_healthy(self) -> bool:
         return len(self.leaders) == 1 and not any(
-            self.complaints(one)
-            or self.outdated_tables(one)
-            or self.has_stray_consumer(one)
-            or self.orphans(one)
-            for one in self.statuses
+            self.complaints(status)
+            or self.outdated_tables(status)
+            or self.has_stray_consumer(status)
+            or self.orphans(status)
+            for status in self.statuses
         )
 
     def __str__(self) -> str:
@@ -214,22 +215,28 @@ def named_remedies(survey: Survey, join: Callable):
 def manual_remedies(survey: Survey):
     """Yield the steps of docs/followers.md after a promotion or a lost cluster."""
     world, leader = survey.world, survey.leader
-    has_moved = any(one.last_node_id > getattr(world.setup, one.name) for one in survey.statuses)
+    has_moved = any(
+        status.last_node_id > getattr(world.setup, status.name) for status in survey.statuses
+    )
     if not world.ledger.forks:
         for cluster, statuses in survey.statuses.items():
             if has_moved and leader and statuses[0].problem and statuses[0].role_cause != "flags":
                 world.leader = leader
                 yield follow_leader, Place(world, cluster, 0, "")
         return
-    heads = (world.ledger.head(one, table) for one in world.clusters for table in world.tables)
-    if leader is None and not any(one.state.exists and one.state.is_followed for one in heads):
+    heads = (
+        world.ledger.head(cluster, table) for cluster in world.clusters for table in world.tables
+    )
+    if leader is None and not any(head.state.exists and head.state.is_followed for head in heads):
         world.leader = world.clusters["hub"]  # nothing can be promoted
         yield rebuild, Place(world, world.leader, 0, "")
     if leader is None or "`regatta replication promote`" in survey.complaints(leader):
         for cluster in [leader] if leader else [world.leader, *survey.statuses]:
             yield promote, Place(world, cluster, 0, "")
         return
-    promoted = [one for one in survey.leaders if survey.statuses[one][0].role_cause != "flags"]
+    promoted = [
+        leader for leader in survey.leaders if survey.statuses[leader][0].role_cause != "flags"
+    ]
     leader = world.leader = leader if leader in promoted or not promoted else promoted[0]
     for cluster in survey.statuses:
         text, place = survey.complaints(cluster), Place(world, cluster, 0, "")

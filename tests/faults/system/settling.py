@@ -20,7 +20,7 @@ from tests.faults.system.world import World
 
 async def settle(world: World) -> None:
     """Call it while no operation is running."""
-    await asyncio.gather(*(repair_members(world, one) for one in world.clusters.values()))
+    await asyncio.gather(*(repair_members(world, cluster) for cluster in world.clusters.values()))
     await world.until(
         Invariant.HEALTH, "a deletion stays unfinished", partial(closed_tables, world)
     )
@@ -70,7 +70,7 @@ async def wait_for_readers(world: World) -> None:
             return
         raised.add(name := min(names))
         place = Place(world, world.cluster("leader", name), 0, name)
-        highest = max(one.state.revision for one in world.ledger.versions[name])
+        highest = max(version.state.revision for version in world.ledger.versions[name])
         by = highest - place.head().state.revision + 1
         await world.retry("the remedies do not work", partial(tables.raise_revision, place, by))
 
@@ -118,7 +118,7 @@ def overdue_keys(world: World, due_ms: int) -> list[str]:
     return [
         str(state)
         for state in states
-        if any(0 < one.expires_ms < due_ms for one in state.records.values())
+        if any(0 < record.expires_ms < due_ms for record in state.records.values())
     ]
 
 
@@ -132,9 +132,9 @@ def is_fork_hidden(world: World, table: str, shared: set[Version]) -> bool:
     That is so if the log is short, or if either side of the fork has replaced the table.
     """
     return "raft.log-kept-bytes" in world.script.flags or any(
-        one.causes and one.state.incarnation != one.before.incarnation
-        for one in world.ledger.versions[table]
-        if one not in shared
+        version.causes and version.state.incarnation != version.before.incarnation
+        for version in world.ledger.versions[table]
+        if version not in shared
     )
 
 
@@ -144,7 +144,7 @@ def is_repeated(version: Version, versions: list[Version]) -> bool:
 
 
 def last_change(version: Version) -> Version:
-    return next((one for one in version.lineage() if one.causes), version)
+    return next((ancestor for ancestor in version.lineage() if ancestor.causes), version)
 
 
 def check_nothing_lost(world: World) -> None:
@@ -152,20 +152,31 @@ def check_nothing_lost(world: World) -> None:
     saved = saved_values(world)
     for table, versions in world.ledger.versions.items():
         head = world.ledger.last_version(world.cluster("leader", table).name, table)
-        kept, remaining = set(head.lineage()), [one for one in versions if not one.is_forfeited]
-        parents = {one.parent for one in remaining}
+        kept, remaining = (
+            set(head.lineage()),
+            [version for version in versions if not version.is_forfeited],
+        )
+        parents = {candidate.parent for candidate in remaining}
         # A recovery applies entries again, and continues from its own versions of them.
-        parents |= {one for one in remaining if one not in parents and is_repeated(one, versions)}
+        parents |= {
+            candidate
+            for candidate in remaining
+            if candidate not in parents and is_repeated(candidate, versions)
+        }
         # A table that has only changed its role has no values but those of the line that continues.
-        continued = {last_change(one.parent) for one in remaining if one.causes}
-        parents |= {one for one in remaining if last_change(one) in continued}
+        continued = {last_change(candidate.parent) for candidate in remaining if candidate.causes}
+        parents |= {candidate for candidate in remaining if last_change(candidate) in continued}
         survivors = saved[table] | {pair for one in kept for pair in one.state.values().items()}
-        for tip in (one for one in remaining if one not in kept and one not in parents):
+        for tip in (
+            candidate
+            for candidate in remaining
+            if candidate not in kept and candidate not in parents
+        ):
             missing = tip.state.values().items() - survivors
             may_go_unnoticed = is_fork_hidden(world, table, kept.intersection(tip.lineage()))
             for version in takewhile(lambda one, kept=kept: one not in kept, tip.lineage()):
                 lost = missing & (version.state.values().items() - version.before.values().items())
-                is_acknowledged = any(one.is_acknowledged for one in version.causes)
+                is_acknowledged = any(cause.is_acknowledged for cause in version.causes)
                 is_excused = version.is_forfeited or (version.is_only_copied and may_go_unnoticed)
                 Invariant.DURABILITY.check(
                     not (lost and is_acknowledged) or is_excused,

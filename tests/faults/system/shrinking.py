@@ -78,6 +78,10 @@ class Shrinker:
             if index < len(steps):
                 steps[index] = Step(
                     steps[index].name,
-                    {key: one for key, one in steps[index].arguments.items() if key != name},
+                    {
+                        key: argument
+                        for key, argument in steps[index].arguments.items()
+                        if key != name
+                    },
                 )
                 self._fails(steps=tuple(steps))

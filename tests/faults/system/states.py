@@ -72,14 +72,14 @@ class Sighting(NamedTuple):
 def selected(records: Records, prefix: bytes) -> dict[bytes, Record]:
     """Return the records with a prefix, without those of leases."""
     return {
-        key: one
-        for key, one in records.items()
+        key: record
+        for key, record in records.items()
         if key.startswith(prefix) and not key.startswith(LEASES)
     }
 
 
 def contents(records: Records) -> dict[bytes, tuple[bytes, bool, int]]:
-    return {key: one.content for key, one in records.items()}
+    return {key: record.content for key, record in records.items()}
 
 
 def lease_key(lease: int) -> bytes:

@@ -92,7 +92,7 @@ def test_each_operation_and_argument_is_generated():
     assert {step.name for step in steps} == {*OPERATIONS, "settle"}
     for name, operation in OPERATIONS.items():
         for argument, values in operation.choices.items():
-            others = {(name, argument, one) for one in values if one != values[0]}
+            others = {(name, argument, value) for value in values if value != values[0]}
             assert len(others & used) >= min(len(others), 20)  # some arguments are seeds
 
 
@@ -115,7 +115,7 @@ def test_script_survives_its_text(seed):
 def test_file_replays_exactly_like_its_seed(seed, tmp_path):
     (path := tmp_path / "script.txt").write_text(str(generate(seed)))
     traces = check_passes(f"--first={seed}", "--trace"), check_passes(path, "--trace")
-    first, second = ([line for line in one.splitlines() if line[:1] == " "] for one in traces)
+    first, second = ([line for line in trace.splitlines() if line[:1] == " "] for trace in traces)
     assert first
     assert first == second
 

@@ -67,7 +67,7 @@ def members_flag(hosts: Mapping[int, Host]) -> str:
 class Cluster:
     def __init__(self, machines: Machines, name: str, setup: Setup, flags: Mapping) -> None:
         self.name, self._machines, self._setup, self._flags = name, machines, setup, flags
-        self.hosts = [Host(machines, f"{name}{1 + one}") for one in range(HOSTS_PER_CLUSTER)]
+        self.hosts = [Host(machines, f"{name}{1 + number}") for number in range(HOSTS_PER_CLUSTER)]
         self.nodes: list[Node] = []
         self.size = getattr(setup, name, 1)  # the operator keeps at least this many members
         self.membership = Membership()
@@ -80,7 +80,7 @@ class Cluster:
     def urls(self) -> list[str]:
         """The addresses of the present nodes, and then those that later nodes can have."""
         return list(
-            dict.fromkeys(host.url for host in [*(one.host for one in self.nodes), *self.hosts])
+            dict.fromkeys(host.url for host in [*(node.host for node in self.nodes), *self.hosts])
         )
 
     def node(self, number: int) -> Node:
@@ -91,7 +91,7 @@ class Cluster:
         hosts = self.hosts[: self.size]
         is_standalone = len(hosts) == 1 and self._setup.standalone
         members = "" if is_standalone else members_flag(dict(enumerate(hosts, 1)))
-        release = min((one.release for one in self.nodes), default=self._setup.release)
+        release = min((node.release for node in self.nodes), default=self._setup.release)
         self.nodes = [
             Node(host, number, members, release, is_voter=True)
             for number, host in enumerate(hosts, 1)
@@ -102,7 +102,7 @@ class Cluster:
     def new_node(self, host: Host) -> Node:
         """Return a node that can join the present ones."""
         self.last_node_id += 1
-        members = members_flag({one.id: one.host for one in self.nodes if one.host is not host})
+        members = members_flag({node.id: node.host for node in self.nodes if node.host is not host})
         self.membership.assume(self.last_node_id)
         return Node(host, self.last_node_id, members)
 
@@ -175,7 +175,7 @@ class Cluster:
     def discard(self, *nodes: Node) -> None:
         """Free the hosts of nodes that are no longer members."""
         self.wipe(*nodes)
-        self.nodes = [one for one in self.nodes if one not in nodes]
+        self.nodes = [node for node in self.nodes if node not in nodes]
 
 
 def copy_directory(source: Path, target: Path) -> None:

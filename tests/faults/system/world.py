@@ -49,10 +49,15 @@ class Attempt:
         """Check that the request has had its effect, at the reported revision if there is one."""
         self._world.machines.collect_sightings()
         self.request.is_acknowledged = True
-        changes = [one for one in self.window.changes() if revision in (0, one.after.revision)]
-        details = [f"{self.request}, reported revision {revision}", *(one.after for one in changes)]
+        changes = [
+            change for change in self.window.changes() if revision in (0, change.after.revision)
+        ]
+        details = [
+            f"{self.request}, reported revision {revision}",
+            *(other.after for other in changes),
+        ]
         effect = self.request.effect
-        found = [one for one in changes if effect(one) or effect(model.own_part(one))]
+        found = [change for change in changes if effect(change) or effect(model.own_part(change))]
         kind = self.request.name.split()[0]
         Invariant.EFFECTS.check(found, f"{kind} has succeeded without its effect", *details)
         found = list(filter(response_fits, found))
@@ -112,7 +117,7 @@ class World:
         if cluster == SPARE:
             self.first_spare_states.setdefault(sighting.table, sighting.state)
             return
-        if any(one.is_foreign and one.host.name == host for one in self.clusters[cluster].nodes):
+        if any(node.is_foreign and node.host.name == host for node in self.clusters[cluster].nodes):
             return
         try:
             before, after = self.ledger.head(cluster, sighting.table).state, sighting.state
@@ -140,8 +145,10 @@ class World:
 
     def cluster(self, at: str, table: str = "") -> Cluster:
         """Return a cluster by its name or role; for a local table, the one that has it."""
-        followers = [one for one in self.clusters.values() if one is not self.leader]
-        owners = [one for one in self.clusters.values() if self.is_local(one.name, table)]
+        followers = [cluster for cluster in self.clusters.values() if cluster is not self.leader]
+        owners = [
+            cluster for cluster in self.clusters.values() if self.is_local(cluster.name, table)
+        ]
         named = (
             followers[0] if at == "follower" and followers else self.clusters.get(at, self.leader)
         )

@@ -152,7 +152,7 @@ def ways(nodes: list[Node]) -> dict[str, Way]:
 def is_valid_over_rest(path: str, request: object) -> bool:
     """REST rejects an empty operation while it decodes a transaction."""
     operations = [*getattr(request, "success", ()), *getattr(request, "failure", ())]
-    return path in REST_PATHS and all(one.WhichOneof("request") for one in operations)
+    return path in REST_PATHS and all(operation.WhichOneof("request") for operation in operations)
 
 
 def test_each_subject_has_exactly_its_granted_permissions(ways: dict[str, Way]) -> None:

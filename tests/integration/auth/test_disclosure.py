@@ -100,7 +100,7 @@ def test_transaction_counts_only_readable_ranges(pair: Pair, node: Daemon) -> No
     done = orders(pair, node, "mixed").txn(
         then=[DeleteRange(prefix="us/"), DeleteRange(prefix="eu/")]
     )
-    assert [one.pair_count for one in done.results] == [0, 2]
+    assert [result.pair_count for result in done.results] == [0, 2]
     assert orders(pair, node, "operator").count(prefix="us/") == 0
 
 

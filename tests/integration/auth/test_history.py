@@ -50,7 +50,7 @@ def test_every_kind_of_write_has_its_author(login: Login) -> None:
     operator.put("eu/ttl", "1", ttl_s=0.1)
     wait_until(lambda: "eu/ttl" not in operator)
     eu.rollback(first, prefix="eu/")
-    assert [one for one in authors(operator) if one[0]] == [
+    assert [author for author in authors(operator) if author[0]] == [
         (b"eu/put", "operator"),
         (b"eu/count", "eu"),
         (b"eu/txn", "operator"),
@@ -79,7 +79,7 @@ def test_past_needs_permission_to_read_keys(login: Login) -> None:
     operator.delete_range(everything=True)
     assert eu.get("eu/a", at=first).value == b"1"
     assert {change.key for change in eu.history(prefix="eu/")} <= {b"eu/a", b""}
-    assert [one.key for one in eu.diff(first, prefix="eu/")] == [b"eu/a"]
+    assert [difference.key for difference in eu.diff(first, prefix="eu/")] == [b"eu/a"]
     for call in (
         lambda: eu.get("us/a", at=first),
         lambda: list(eu.scan(at=first)),

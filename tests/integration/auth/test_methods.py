@@ -120,5 +120,5 @@ def test_method_needs_documented_permission(
     channel: grpc.Channel, requests: dict[str, Message], path: str, needs: str
 ) -> None:
     callers = "", *SUBJECTS
-    admitted = [one for one in callers if is_admitted(channel, path, requests[path], one)]
-    assert admitted == [one for one in callers if re.fullmatch(HOLDERS[needs], one)]
+    admitted = [caller for caller in callers if is_admitted(channel, path, requests[path], caller)]
+    assert admitted == [caller for caller in callers if re.fullmatch(HOLDERS[needs], caller)]

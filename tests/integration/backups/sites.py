@@ -64,7 +64,7 @@ class BackupSite:
     def folder(self, name: str) -> str:
         """Return the folder of a backup with a slash, or nothing for the top."""
         backups = self.reader().backups(skips_invalid=True)
-        return next(f"{one.folder}/".lstrip("/") for one in backups if one.name == name)
+        return next(f"{backup.folder}/".lstrip("/") for backup in backups if backup.name == name)
 
     def location(self, name: str) -> str:
         return f"{self.url}/{self.folder(name)}".rstrip("/")

@@ -336,8 +336,8 @@ def test_another_cluster_never_rotates_out_a_backup(site: BackupSite, others: Si
 def test_recovered_cluster_never_rotates_out_a_backup(site, others):
     node, lost = nodes = [others.node(name, f"--raft.node-id={name}") for name in "12"]
     members = f"1=127.0.0.1:{node.raft_port},2=127.0.0.1:{lost.raft_port}"
-    for one in nodes:
-        one.flags += (f"--raft.initial-members={members}",)
+    for other in nodes:
+        other.flags += (f"--raft.initial-members={members}",)
     others.start(*nodes)
     others.client(node).table("users").put("ada", "1")
     before = site.back_up(node=node)

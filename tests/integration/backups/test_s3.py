@@ -114,7 +114,7 @@ def test_large_table_is_streamed_over_tls_without_local_files(site: S3Site) -> N
         site.db.table("large").put("later", word)
     site.db.table("large").delete("later")
     assert site.db.hash("large") == before
-    (tag,) = [one["ETag"] for name, one in site.objects().items() if name.endswith(".bak")]
+    (tag,) = [item["ETag"] for name, item in site.objects().items() if name.endswith(".bak")]
     assert tag.endswith('-3"'), "three parts"
 
 

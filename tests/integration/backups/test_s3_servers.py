@@ -110,7 +110,9 @@ def test_configured_number_of_attempts_is_made(site: S3Site, source: str, tmp_pa
     with behaving(site, fails, **setting):
         assert site.run("backup", site.url).code == 1
     mode = "standard" if source == "variable" else "legacy"
-    assert [f"retry-mode#{mode}" in one.headers["User-Agent"] for one in requests] == [True] * 3
+    assert [f"retry-mode#{mode}" in request.headers["User-Agent"] for request in requests] == [
+        True
+    ] * 3
 
 
 def test_any_response_may_be_lost(site: S3Site) -> None:
@@ -286,8 +288,8 @@ def test_directory_bucket_gets_no_content_md5(site: S3Site) -> None:
 
     with behaving(site, records, AWS_S3_DISABLE_EXPRESS_SESSION_AUTH="true"):
         site.succeed("backup", f"s3://{bucket}/path", "--incremental", "--verify")
-    assert {one["Content-MD5"] for one in headers} == {None}
-    assert {len(one["X-Amz-Content-SHA256"]) for one in headers} == {64}
+    assert {header["Content-MD5"] for header in headers} == {None}
+    assert {len(header["X-Amz-Content-SHA256"]) for header in headers} == {64}
 
 
 def test_listing_has_several_pages(site: S3Site) -> None:

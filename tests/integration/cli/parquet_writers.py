@@ -71,8 +71,8 @@ def write_with_duckdb():
         "NULL": None,
     }
     columns = ", ".join(
-        f"{one} v{at}, [{{'a': {one}}}, NULL] l{at}, MAP{{'k': {one}}} m{at}"
-        for at, one in enumerate(types)
+        f"{kind} v{at}, [{{'a': {kind}}}, NULL] l{at}, MAP{{'k': {kind}}} m{at}"
+        for at, kind in enumerate(types)
     )
     for version in ("V1", "V2"):
         duckdb.sql(
@@ -147,7 +147,7 @@ def write_with_pandas():
     write("interval", pd.interval_range(0, 1), [{"left": 0, "right": 1, "closed": "right"}])
     times = pd.DatetimeIndex([pd.Timestamp.min, pd.Timestamp.max])
     for name, settings in [("ns", {}), ("int96", {"use_deprecated_int96_timestamps": True})]:
-        write(name, times, [one.isoformat() for one in times], **settings)
+        write(name, times, [time.isoformat() for time in times], **settings)
     for engine in ("pyarrow", "fastparquet"):
         write(f"delta-{engine}", pd.to_timedelta(["2 days"]), ["PT172800S"], engine=engine)
         berlin = pd.DatetimeIndex(["2024-07-01 12:00"], tz="Europe/Berlin")
@@ -192,8 +192,8 @@ def write_with_spark():
         f"st_geogfromwkb({point})": "POINT (1 2)",
     }
     columns = ", ".join(
-        f"{one} v{at}, array(named_struct('a', {one}), NULL) l{at}, map('k', {one}) m{at}"
-        for at, one in enumerate(types)
+        f"{kind} v{at}, array(named_struct('a', {kind}), NULL) l{at}, map('k', {kind}) m{at}"
+        for at, kind in enumerate(types)
     )
     for is_legacy in (False, True):
         spark.conf.set("spark.sql.parquet.writeLegacyFormat", is_legacy)

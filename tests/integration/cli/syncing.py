@@ -23,7 +23,9 @@ def fill(directory: Path, files: Mapping[str, str | bytes]) -> Path:
 
 def texts(table: Table) -> dict[str, str]:
     """Return the keys and values of a table."""
-    return {os.fsdecode(one.key): os.fsdecode(one.value) for one in table.scan(linearizable=True)}
+    return {
+        os.fsdecode(pair.key): os.fsdecode(pair.value) for pair in table.scan(linearizable=True)
+    }
 
 
 def sync_with(

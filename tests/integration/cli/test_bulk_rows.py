@@ -120,7 +120,7 @@ def test_batch_encodes_the_last_put_of_each_key():
 
 
 def pairs_in(batch):
-    puts = (one.request_put for one in TxnRequest.FromString(batch.encoded()).success)
+    puts = (operation.request_put for operation in TxnRequest.FromString(batch.encoded()).success)
     return [(put.key, put.value) for put in puts]
 
 

@@ -61,7 +61,12 @@ def test_exit_codes_identify_error(user: User, table: str) -> None:
     ],
 )
 def test_invalid_request_is_usage_error(user: User, arguments: tuple[object]) -> None:
-    done = user.run(*(os.fsdecode(one) if isinstance(one, bytes) else one for one in arguments))
+    done = user.run(
+        *(
+            os.fsdecode(argument) if isinstance(argument, bytes) else argument
+            for argument in arguments
+        )
+    )
     assert failure(done)[0] == WRONG_USAGE
     assert len(done.err.splitlines()) <= 2
 

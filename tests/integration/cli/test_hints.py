@@ -218,8 +218,8 @@ def test_hint_has_effect_of_typed_command(
     assert code in ((SUCCESS, CONDITION_FALSE, NOT_FOUND) if is_refusal else (SUCCESS,)), err
     now_ms = time.time() * 1000
     assert after(case) == {
-        one.key.decode(): described(one.value.decode(), one.deadline_ms - now_ms)
-        for one in filled.scan()
+        pair.key.decode(): described(pair.value.decode(), pair.deadline_ms - now_ms)
+        for pair in filled.scan()
     }
     if isinstance(case.printed, re.Pattern):
         assert case.printed.search(out)

@@ -220,7 +220,7 @@ def test_diff_shows_net_changes(user: User, users: Table) -> None:
     assert user.see("diff", name, since) == (SUCCESS, "- a\t1\n+ a\tnew\n- b\t2\n+ c\t4\n")
     assert user.see("diff", name, since, "--keys") == (SUCCESS, "~ a\n- b\n+ c\n")
     objects = json.loads(user.run("diff", name, since, "-o=json").out)
-    assert [[one["event"], one["key"]] for one in objects] == [row[:2] for row in found]
+    assert [[item["event"], item["key"]] for item in objects] == [row[:2] for row in found]
     assert user.run("diff", name, f"--from={middle}", f"--to={start}").code == WRONG_USAGE
 
 
@@ -237,7 +237,9 @@ def test_watch_reports_previous_values(user: User, users: Table) -> None:
         users.put("a", "3")
         assert text.lines(3) == ["put\ta\t2\t1", "delete\ta\t2", "put\ta\t3"]
         events = (json.loads(line) for line in objects.out)
-        assert next(one for one in events if one["event"] == "put")["previous"]["value"] == "1"
+        assert (
+            next(event for event in events if event["event"] == "put")["previous"]["value"] == "1"
+        )
     assert user.run("watch", users.name.decode(), "--previous", "--keys").code == WRONG_USAGE
 
 

@@ -70,7 +70,9 @@ class Shell:
 
 def covers(*commands: str) -> Callable[[Any], Any]:
     """Mark a test that must run these commands, or all their actions, with -o json."""
-    covered = {one for one in LEAVES if {one, one.split()[0]} & set(commands)} - ELSEWHERE.keys()
+    covered = {
+        leave for leave in LEAVES if {leave, leave.split()[0]} & set(commands)
+    } - ELSEWHERE.keys()
     COVERED.update(covered)
     return pytest.mark.parametrize("run", [covered], ids=["json"], indirect=True)
 
@@ -144,7 +146,7 @@ def test_reads(run: Shell, node: Daemon, users: Table) -> None:
     name, first = shlex.quote(users.name.decode()), users.put("a", "1\n").revision
     last = users.put_many({"ab": "2", "b": "3"})
     assert run(f"get {name} a")["value"] == "1\n"
-    assert [one["key"] for one in run(f"scan {name} --start=ab --end=b")] == ["ab"]
+    assert [item["key"] for item in run(f"scan {name} --start=ab --end=b")] == ["ab"]
     assert run(f"scan {name} --count") == 3
     assert run(f"dump {name} --prefix=a") == [
         {"key": "a", "value": "1\n"},
@@ -153,7 +155,7 @@ def test_reads(run: Shell, node: Daemon, users: Table) -> None:
     assert run(f"dump {name} --prefix=none") == []
     assert run.text(f"dump {name} --start=62 --in=hex -o csv") == "key,value,ttl_ms\nb,3,\n"
     assert len(run(f"history {name} --since={first} --until={last}")) == 2
-    assert [one["event"] for one in run(f"diff {name} --since={first}")] == ["created"] * 2
+    assert [item["event"] for item in run(f"diff {name} --since={first}")] == ["created"] * 2
     assert run(f"compact {name} --yes")["oldest_revision"] >= last
     assert run("hash") == {"hash": run.text("hash").strip()}
     assert run("status")["version"] == __version__
@@ -164,7 +166,7 @@ def test_reads(run: Shell, node: Daemon, users: Table) -> None:
 def test_tables(run: Shell, node: Daemon) -> None:
     run.use(node)
     (created,) = run("tables create made")
-    assert created in [{"name": one["name"], "id": one["id"]} for one in run("tables list")]
+    assert created in [{"name": item["name"], "id": item["id"]} for item in run("tables list")]
     assert run("tables set-retention made --retention=2h") == [
         {"name": "made", "retention_ms": 7_200_000, "is_default_retention": False}
     ]
@@ -186,7 +188,7 @@ def test_backups(run: Shell, node: Daemon, place: Path) -> None:
         "deleted": [],
         "tables": [{"name": "saved", "key_count": 1, "revision": revision}],
     }
-    assert [one["table_count"] for one in run("backup files --list")] == [1]
+    assert [item["table_count"] for item in run("backup files --list")] == [1]
     (verified,) = run("backup files --verify")["tables"]
     (continued,) = run("backup files --table=saved --incremental --verify")["tables"]
     assert continued["hash"] == verified["hash"]
@@ -266,12 +268,14 @@ def test_commands_that_need_no_node(run: Shell, place: Path) -> None:
 @covers("members", "check", "recover")
 def test_members_and_stopped_nodes(run: Shell, tmp_path: Path) -> None:
     def members(line: str) -> dict[int, Any]:
-        return {one["id"]: one for one in run(f"members {line}")}
+        return {item["id"]: item for item in run(f"members {line}")}
 
     with cluster(tmp_path, 3, short_elections=False) as nodes:
         run.use(nodes[0])
         run("put table a 1")
-        wait_until(lambda: all(one["is_there"] for one in members("list").values()), "all nodes")
+        wait_until(
+            lambda: all(member["is_there"] for member in members("list").values()), "all nodes"
+        )
         assert members("drain 2")[2]["is_drained"]
         assert not members("undrain 2")[2]["is_drained"]
         assert run("members transfer 1").keys() == {"id", "table_count"}
@@ -317,7 +321,7 @@ def test_migration(run: Shell, tmp_path: Path) -> None:
 def test_replication(run: Shell, site: Site) -> None:
     (hub, eu), (there, here) = start_chain(site, (), ())
     run.use(eu)
-    assert [one["name"] for one in run("replication status")["tables"]] == ["table"]
+    assert [item["name"] for item in run("replication status")["tables"]] == ["table"]
     assert run("replication hold") == {"table_count": 1, "ttl_tables": []}
     assert run("replication release") == {"table_count": 1}
     assert run("replication rewind --yes") == {"tables": [], "file": None, "is_done": True}
@@ -332,4 +336,6 @@ def test_replication(run: Shell, site: Site) -> None:
     wait_until_followed(there, "table")
     eu.kill_9()
     run.use(hub)
-    assert [one["name"] for one in run("replication promote --yes --force")["tables"]] == ["table"]
+    assert [item["name"] for item in run("replication promote --yes --force")["tables"]] == [
+        "table"
+    ]

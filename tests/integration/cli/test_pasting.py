@@ -109,5 +109,5 @@ def test_printed_times_can_be_read_in_another_zone(user: User, users: Table) -> 
     times = [line.split("\t")[2] for line in user.run("history", name).out.decode().splitlines()]
     (oldest,) = re.findall("can be read from (.*)", user.run("scan", name, "--at=yesterday").err)
     user.variables["TZ"] = "JST-9"
-    assert [user.run("get", name, "a", f"--at={one}").out for one in times] == [b"2", b"1"]
+    assert [user.run("get", name, "a", f"--at={time}").out for time in times] == [b"2", b"1"]
     assert user.run("scan", name, f"--at={oldest}").code == SUCCESS

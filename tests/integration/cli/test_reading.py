@@ -56,7 +56,9 @@ FORMS = {
     "objects of several lines": lines(RECORDS, indent=2),
     "separators of jq --seq": lines(RECORDS).replace("{", "\x1e{"),
     "empty lines": "\n \n" + lines(RECORDS).replace("\n", "\n\n"),
-    "the value first": lines([{"value": one["value"], "key": one["key"]} for one in RECORDS]),
+    "the value first": lines(
+        [{"value": record["value"], "key": record["key"]} for record in RECORDS]
+    ),
     "a list": json.dumps(RECORDS),
     "a list of several lines": json.dumps(RECORDS, indent=4, ensure_ascii=False),
     "two lists": json.dumps(RECORDS[:2]) + "\n" + json.dumps(RECORDS[2:]),

@@ -182,7 +182,7 @@ def test_every_flag_has_one_spelling_and_one_meaning() -> None:
 
 
 def test_only_released_spellings_are_hidden() -> None:
-    assert {name: one.aliases for name, one in LEAVES.items() if one.aliases} == ALIASES
+    assert {name: leave.aliases for name, leave in LEAVES.items() if leave.aliases} == ALIASES
     hidden = {
         name: {flag for flag in parser.flags if parser.flags[flag].help == argparse.SUPPRESS}
         for name, parser in LEAVES.items()
@@ -253,10 +253,10 @@ def test_help_shows_exactly_its_own_flags(words: str, capsys: pytest.CaptureFixt
 def test_actions_are_not_choices_of_an_operand() -> None:
     """They would share one help page."""
     operands = {
-        (words, one.dest)
+        (words, action.dest)
         for words, parser in LEAVES.items()
-        for one in parser._actions
-        if one.choices and not one.option_strings
+        for action in parser._actions
+        if action.choices and not action.option_strings
     }
     assert operands == {("bench", "load"), ("cheat", "command"), ("completion", "shell")}
 

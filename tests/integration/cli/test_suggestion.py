@@ -185,7 +185,12 @@ WORDS = sorted(
     {
         *COMMANDS,
         *(word for name in other_stores.NAMED for word in name),
-        *(word for one in STORES for rule in one.rules for word in re.split("[ |]", rule.pattern)),
+        *(
+            word
+            for store in STORES
+            for rule in store.rules
+            for word in re.split("[ |]", rule.pattern)
+        ),
         *(f"-{flag}" for flag in FLAG_NOTES),
         *("", "-", "--", "a", "eu/*", "1", "a b", "--prefix=", "--help", "--limit=x", "\udcff"),
     }

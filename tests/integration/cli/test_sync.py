@@ -42,7 +42,7 @@ def test_only_the_difference_is_written_in_one_revision(user: User, users: Table
         f"synced {name} as revision {new}: 1 key created, 1 key changed, 1 key deleted, 1 unchanged"
         f"\nto undo: regatta rollback {name} --prefix=app/ --to={new - 1} {user.connection_flags}\n"
     )
-    assert [(one.key, one.value, one.mod_revision) for one in users.scan()] == [
+    assert [(pair.key, pair.value, pair.mod_revision) for pair in users.scan()] == [
         (b"app/new", b"a\r\n", new),
         (b"app/same", b"1", old),
         (b"app/sub/changed", b"", new),
@@ -127,7 +127,9 @@ def test_names_stay_data(user: User, users: Table) -> None:
     assert [line.split(rb"'\n")[1] for line in done.out.splitlines()] == [
         *(rb"\x1b[2J\nx\ty", b"-rf $(x)", rb"caf\xe9")
     ]
-    assert texts(users) == {"other": "1"} | {f"\udcff '\n{key}": one for key, one in files.items()}
+    assert texts(users) == {"other": "1"} | {
+        f"\udcff '\n{key}": file for key, file in files.items()
+    }
     undo(user, done)
     assert texts(users) == {"other": "1"}
     (user.home / "files/\x1b\n").symlink_to("missing")

@@ -45,7 +45,7 @@ def test_ranges_have_all_keys_but_those_left_out(bounds: tuple[bytes, bytes]) ->
     for count in range(len(inside) + 1):
         for others in itertools.combinations(inside, count):
             ranges = list(ranges_without(*bounds, others))
-            covered = [key for one in ranges for key in keys if includes(one, key)]
+            covered = [key for key_range in ranges for key in keys if includes(key_range, key)]
             assert covered == [key for key in inside if key not in others]
 
 
@@ -165,7 +165,9 @@ def test_concurrent_commands_leave_one_of_the_directories(user: User, users: Tab
     revisions = {change.revision for change in users.history(since=first)}
     assert len(revisions) >= 12
     for revision in revisions:
-        assert {one.key.decode(): one.value.decode() for one in users.scan(at=revision)} in versions
+        assert {
+            pair.key.decode(): pair.value.decode() for pair in users.scan(at=revision)
+        } in versions
 
 
 def test_follower_cluster_compares_with_leaders_newest_state(

@@ -88,7 +88,7 @@ def test_missing_permission_is_a_warning(tmp_path: Path, certificate: Certificat
         "reader": [grant | {"rights": "read"}],
         "writer": [grant | {"rights": ["read", "write"]}],
     }
-    subjects = {name: acl_files.subject(one, name) for name, one in grants.items()}
+    subjects = {name: acl_files.subject(grant, name) for name, grant in grants.items()}
     acl = acl_files.write(tmp_path / "access.yaml", subjects)
     with Daemon(tmp_path, certificate, f"--api.access-filename={acl}") as node:
         user = User(tmp_path, variables_of(node) | {"REGATTA_CLIENT_TOKEN": "operator"})

@@ -21,7 +21,7 @@ def test_loaded_key_has_ttl_that_remained_at_dump(user: User, table: str) -> Non
     assert user.run("put", table, "ends", "soon", "--ttl=1h").code == SUCCESS
     dumped = user.run("dump", table).out
     lines = [json.loads(line) for line in dumped.splitlines()]
-    assert [one for one in lines if "ttl_ms" in one] == [lines[-1]]
+    assert [other for other in lines if "ttl_ms" in other] == [lines[-1]]
     assert 0.9 * hour_ms < lines[-1]["ttl_ms"] <= hour_ms
     time.sleep(1.5)  # simulate a dump that was stored for a while
     begun_ms = time.time() * 1000

@@ -56,8 +56,9 @@ def test_json_output_has_all_fields(user: User, users: Table) -> None:
         changes = [json.loads(line) for line in watch.lines(3)]
     begin, end = state[-1]["position"], changes[-1].pop("position")
     assert end.startswith(f"{done.revision}-")
-    assert [one.pop("position") for one in changes[:-1]] == [begin, begin]  # revision incomplete
-    assert [one.pop("revision") for one in changes] == [done.revision] * 3
+    # The revision is incomplete before its last change.
+    assert [change.pop("position") for change in changes[:-1]] == [begin, begin]
+    assert [other.pop("revision") for other in changes] == [done.revision] * 3
     assert changes == [
         {"event": "put", "key": "a", "value": "3", "create_revision": done.revision - 1},
         {

@@ -35,7 +35,9 @@ class Recorded(Runner):
     async def _run(self, changes: ChangeBatch) -> str:
         with changes.file() as file:
             lines = [json.loads(line) for line in file]
-        words = [one["key"] + one["value"] if "key" in one else one["event"] for one in lines]
+        words = [
+            other["key"] + other["value"] if "key" in other else other["event"] for other in lines
+        ]
         self.times_s.append(asyncio.get_running_loop().time())
         self.inputs.append(words)
         return "" if self._succeeds(words) else "it failed"

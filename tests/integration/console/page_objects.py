@@ -68,7 +68,7 @@ def opened(
     page.goto(f"http://127.0.0.1:{node.rest_port}/console#{path}")
     yield page
     context.close()
-    unexpected = [text for text in problems if not any(one in text for one in fails)]
+    unexpected = [text for text in problems if not any(fail in text for fail in fails)]
     assert not unexpected, unexpected
 
 

@@ -39,7 +39,9 @@ def ask(
     sent = {"Content-Type": "application/json"} | (headers or {})
     if token:
         sent["Authorization"] = f"Bearer {token}"
-    encoded = {name: b64(one) if isinstance(one, bytes) else one for name, one in fields.items()}
+    encoded = {
+        name: b64(field) if isinstance(field, bytes) else field for name, field in fields.items()
+    }
     if tls is None:
         connection = http.client.HTTPConnection("127.0.0.1", node.rest_port, timeout=TIMEOUT_S)
     else:

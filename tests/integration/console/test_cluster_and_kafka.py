@@ -131,7 +131,7 @@ def is_responding(node: Daemon) -> bool:
 def leads_some(node: Daemon) -> bool:
     """Return whether *node* has all tables, and sees node 1 leading at least one."""
     tables = ask(node, "tables").fields["tables"]
-    return len(tables) == 6 and any(one["leader"] == 1 for one in tables)
+    return len(tables) == 6 and any(table["leader"] == 1 for table in tables)
 
 
 def test_kafka_page_warns_if_no_broker_responds(

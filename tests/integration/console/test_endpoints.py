@@ -47,7 +47,7 @@ def test_overview_reports_health_requests_and_tables(node: Daemon, kv: KV) -> No
     counts = {}
     for period in ("minute", "start"):
         calls = found["calls"][period]["calls"]
-        puts = next(one for one in calls if one["name"] == "regatta.v1.KV/Put")
+        puts = next(call for call in calls if call["name"] == "regatta.v1.KV/Put")
         counts[period] = puts["count"]
     assert 1 <= counts["minute"] <= counts["start"]
     assert puts["cumulated"][-1] == puts["count"]

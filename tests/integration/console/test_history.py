@@ -241,7 +241,7 @@ def test_history_has_the_permissions_of_the_api(guarded: Daemon) -> None:
     at = ask(guarded, "put", "operator", **eu, value=b"old", revision=0).fields["revision"]
     newest = ask(guarded, "put", "operator", **eu, value=b"new", revision=at).fields["revision"]
     changes = ask(guarded, "history", "reader", table=b"orders", prefix=b"eu/").fields["changes"]
-    assert [one["author"] for one in changes] == ["operator"] * 2
+    assert [change["author"] for change in changes] == ["operator"] * 2
     assert b64decode(ask(guarded, "version", "reader", **eu, at=at).fields["value"]) == b"old"
     assert ask(guarded, "history", "reader", table=b"orders").status == 403
     for route in ("history", "version"):
@@ -253,7 +253,7 @@ def test_history_has_the_permissions_of_the_api(guarded: Daemon) -> None:
         assert ask(guarded, "restore", token, **eu, at=at, revision=newest).status == 403
     assert ask(guarded, "restore", "operator", **eu, at=at, revision=newest).status == 200
     changes = ask(guarded, "history", "reader", **eu).fields["changes"]
-    assert [one["author"] for one in changes] == ["operator"] * 3
+    assert [other["author"] for other in changes] == ["operator"] * 3
 
 
 def test_read_only_console_does_not_restore(browser: Browser, stopped_daemon: Daemon) -> None:

@@ -144,7 +144,7 @@ def test_hidden_pages_and_extra_windows_open_no_stream(
         fill(kv, b"windows", {"k3": ""})
         for other in others:
             expect(other.get_by_role("treeitem")).to_have_text(["k1", "k2", "k3"])
-        assert sum(one.streams > 0 for one in counts) == 2
+        assert sum(count.streams > 0 for count in counts) == 2
 
 
 def test_live_page_survives_node_restart(

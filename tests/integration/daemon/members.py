@@ -28,7 +28,7 @@ sys.exit(main())"""
 def members(node: Daemon) -> dict[int, MemberStatus]:
     """Return the members as seen by *node*, keyed by ID."""
     listed = call_members(node, "List", ListMembersRequest())
-    return {one.id: one for one in listed.members}
+    return {member.id: member for member in listed.members}
 
 
 def command(node: Daemon, *arguments: object) -> subprocess.CompletedProcess[str]:

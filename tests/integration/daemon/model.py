@@ -144,8 +144,8 @@ class Table:
         responses = []
         size, bytes_max, text = 0, TXN_RESPONSE_BYTES_MAX, "16 MiB"
         if any(
-            one.WhichOneof("request") != "request_range"
-            for one in [*request.success, *request.failure]
+            operation.WhichOneof("request") != "request_range"
+            for operation in [*request.success, *request.failure]
         ):
             bytes_max, text = PAGE_BYTES_MAX, "4 MiB, the default limit of many clients"
         for operation in request.success if succeeded else request.failure:

@@ -255,7 +255,7 @@ def wait_until_traced(process_id: int) -> None:
     """Wait until every thread of a process is being traced."""
     tasks = Path(f"/proc/{process_id}/task")
     wait_until(
-        lambda: all("TracerPid:\t0\n" not in one.read_text() for one in tasks.glob("*/status"))
+        lambda: all("TracerPid:\t0\n" not in path.read_text() for path in tasks.glob("*/status"))
     )
 
 

@@ -133,7 +133,7 @@ def test_dashboard_shows_one_cluster() -> None:
     for query in panel_queries():
         assert has_matcher_in_every_selector(query, 'job="$job",namespace="$namespace"'), query
     variables = json.loads(DASHBOARD.read_text())["templating"]["list"]
-    assert [one["name"] for one in variables if one.get("multi")] == ["instance"]
+    assert [variable["name"] for variable in variables if variable.get("multi")] == ["instance"]
 
 
 @needs_promtool

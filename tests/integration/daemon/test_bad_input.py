@@ -99,7 +99,7 @@ def test_watch_reads_transaction_that_protobuf_rejects(
     request = WatchRequest(table=table.name, key=b"odd", since_revision=revision - 1)
     call = channel.unary_stream("/regatta.v1.Watch/Watch")
     responses = map(WatchResponse.FromString, call(request.SerializeToString(), timeout=TIMEOUT_S))
-    assert next(one for one in responses if one.changes).changes[0].put.value == b"1"
+    assert next(response for response in responses if response.changes).changes[0].put.value == b"1"
 
 
 @pytest.mark.parametrize("name", GROUPS)

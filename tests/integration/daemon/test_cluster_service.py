@@ -91,7 +91,7 @@ def test_every_node_reports_same_members(three: list[Calls]) -> None:
 
     def seen(calls: Calls) -> list[tuple[str, list[str], list[str]]]:
         members = calls("Cluster/MemberList", pb.MemberListRequest()).members
-        return [(one.id, list(one.peerURLs), list(one.clientURLs)) for one in members]
+        return [(member.id, list(member.peerURLs), list(member.clientURLs)) for member in members]
 
     expected = list(zip("123", ports, urls, strict=True))
     for calls in three:

@@ -83,7 +83,7 @@ async def load_and_kill(
     ]
     try:
         await wait_until_async(
-            lambda: all(totals[kind] for kind in kinds) or any(one.done() for one in clients)
+            lambda: all(totals[kind] for kind in kinds) or any(client.done() for client in clients)
         )
         await asyncio.wait(clients, timeout=load_s, return_when=asyncio.FIRST_EXCEPTION)
         crash.happened = True

@@ -180,7 +180,7 @@ def test_delete_in_missing_table_succeeds_and_deletes_nothing(table: Table) -> N
             response = table.delete(*arguments, count=True, prev_kv=True)
             assert (response.deleted, list(response.prev_kvs)) == (0, [])
         response = table.txn(success=[op_delete(b"key"), op_range(b"key")])
-        kinds = [one.WhichOneof("response") for one in response.responses]
+        kinds = [result.WhichOneof("response") for result in response.responses]
         assert (response.succeeded, kinds) == (True, ["response_delete_range", "response_range"])
         response = table.txn([exists(b"key")], [op_delete(b"key")])
         assert (response.succeeded, list(response.responses)) == (False, [])

@@ -234,7 +234,9 @@ def complete(template: Request, table: bytes) -> Request:
     if isinstance(request, TxnRequest):
         holders += [compare for compare in request.compare if compare.HasField("value")]
         operations = [*request.success, *request.failure]
-        holders += [one.request_put for one in operations if one.HasField("request_put")]
+        holders += [
+            operation.request_put for operation in operations if operation.HasField("request_put")
+        ]
     for holder in holders:
         if match := SPELLED.fullmatch(holder.value):
             holder.value = random.Random(int(match[2])).randbytes(int(match[1]))

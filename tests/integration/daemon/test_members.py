@@ -295,7 +295,7 @@ def test_first_node_does_not_start_over_beside_a_later_member(tmp_path: Path, le
     nodes, copy, has_copy = make_nodes(tmp_path, 1), tmp_path / "copy", left != "nothing"
     first, flags = nodes[0], nodes[0].flags
     if left == "standalone copy":
-        first.flags = tuple(one for one in flags if "initial-members" not in one)
+        first.flags = tuple(flag for flag in flags if "initial-members" not in flag)
     with running(nodes):
         put(first, b"key")
         if left != "standalone copy":

@@ -83,6 +83,6 @@ def test_any_node_reports_health_of_all_nodes(tmp_path: Path) -> None:
         def ill() -> list[int]:
             done = status(nodes[1], "-o", "json")
             assert done.returncode == 1
-            return [one["id"] for one in json.loads(done.stdout) if one["problems"]]
+            return [load["id"] for load in json.loads(done.stdout) if load["problems"]]
 
         wait_until(lambda: ill() == [3], "the others to have a leader")

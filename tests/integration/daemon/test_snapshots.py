@@ -91,7 +91,7 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
             assert written.header.revision > 10**9
             keys = RangeRequest(table=TABLE, key=b"0", range_end=b"1", keys_only=True)
             found.append(
-                {one.key: one.mod_revision for one in stub.range(keys, timeout=TIMEOUT_S).kvs}
+                {pair.key: pair.mod_revision for pair in stub.range(keys, timeout=TIMEOUT_S).kvs}
             )
     assert found[0] == found[1]
     assert max(found[0].values()) > 10**9
@@ -260,4 +260,6 @@ def tables_of(node: Daemon) -> list[tuple[str, str]]:
     """Return the name and group ID of each table."""
     with node.channel() as channel:
         every = unary(channel, "regatta.v1.Tables", "List", ListTablesResponse)
-        return [(one.name, one.id) for one in every(ListTablesRequest(), timeout=TIMEOUT_S).tables]
+        return [
+            (table.name, table.id) for table in every(ListTablesRequest(), timeout=TIMEOUT_S).tables
+        ]

@@ -83,6 +83,6 @@ def test_readers_see_tables_as_they_are_created_and_emptied(
             same[number % 4].put(b"key", b"value")
             assert [len(one.range(b"key").kvs) for one in same] == [1] * 4
             tables[number // 2][0].delete(b"\0", b"\0")
-            assert [len(one.range(b"key").kvs) for one in tables[number // 2]] == [0] * 4
+            assert [len(table.range(b"key").kvs) for table in tables[number // 2]] == [0] * 4
         for channel in channels:
             channel.close()

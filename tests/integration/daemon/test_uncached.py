@@ -24,7 +24,9 @@ from tests.integration.rest.connections import Http1, Http2, connected
 TABLE = b"etcd"
 UNIT = Path(__file__).parents[3] / "deploy/systemd/regatta.service"
 # Values in leaves, with pages of their own, and above the limits of a native read.
-VALUES = {b"%04d" % one: os.urandom((900, 900, 5000, 40_000)[one % 4]) for one in range(600)}
+VALUES = {
+    b"%04d" % number: os.urandom((900, 900, 5000, 40_000)[number % 4]) for number in range(600)
+}
 VALUES[b"huge"] = os.urandom(1 << 20)
 OLD_VALUES = {key: value[::-1] for key, value in VALUES.items()}
 

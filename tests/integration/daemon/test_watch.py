@@ -62,7 +62,7 @@ def test_large_revision_is_split_across_responses(channel: grpc.Channel, table: 
     last = table.put(b"last").header.revision
     with Watch(channel, table.name, since_revision=before) as watch:
         [_, *parts, _] = responses = watch.until(last)
-    changes = [one.put for response in responses for one in response.changes]
+    changes = [change.put for response in responses for change in response.changes]
     assert {pair.key: pair.value for pair in changes} == {**values, b"last": b""}
     assert [part.more for part in parts] == [True] * (len(parts) - 1) + [False]
     assert {part.revision for part in parts} == {large}
@@ -130,8 +130,8 @@ def test_slow_watch_does_not_delay_others_on_same_connection(
             assert quick.changes(revision) == written[-1:]
         pairs: dict[bytes, bytes | None] = {}
         for response in slow.until(revision):
-            pairs.update((one.key, one.value) for one in response.pairs)
-            pairs.update(reported(one)[1:] for one in response.changes)
+            pairs.update((pair.key, pair.value) for pair in response.pairs)
+            pairs.update(reported(change)[1:] for change in response.changes)
         assert pairs == {**large, b"small": b"49"}
 
 
@@ -206,8 +206,8 @@ def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
             for response in slow.until(last):
                 if response.state_begin:
                     pairs, count = {}, count + 1
-                pairs.update((one.key, one.value) for one in response.pairs)
-                pairs.update(reported(one)[1:] for one in response.changes)
+                pairs.update((pair.key, pair.value) for pair in response.pairs)
+                pairs.update(reported(change)[1:] for change in response.changes)
             assert count
             assert {key: value for key, value in pairs.items() if value is not None} == (
                 table.pairs()

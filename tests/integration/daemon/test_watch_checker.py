@@ -90,7 +90,7 @@ def watch(log: Log, follower: Follower, last: int) -> Iterator[pb.WatchResponse]
         since = since or last
         yield pb.WatchResponse(revision=since, incarnation=INCARNATION)
     left_out = log.superseded(selection) if request.newest_only else set()
-    changes = [one for one in log.changes(selection, since, last) if one not in left_out]
+    changes = [change for change in log.changes(selection, since, last) if change not in left_out]
     for revision, group in groupby(changes, revision_of):
         found = [encoded(one) for one in group]
         if len(found) > 2:
@@ -122,7 +122,7 @@ def test_correct_responses_pass() -> None:
 
 
 def with_changes(responses: Responses) -> Responses:
-    return [one for one in responses if one.changes and not one.more]
+    return [response for response in responses if response.changes and not response.more]
 
 
 def drop(responses: Responses) -> None:
@@ -156,14 +156,14 @@ def overtake(responses: Responses) -> None:
 
 
 def swap_values(responses: Responses) -> None:
-    one, other = [one.changes[0].put for one in with_changes(responses) if one.changes[0].put.key][
-        4:6
-    ]
+    one, other = [
+        change.changes[0].put for change in with_changes(responses) if change.changes[0].put.key
+    ][4:6]
     one.value, other.value = other.value, one.value
 
 
 def create_anew(responses: Responses) -> None:
-    pairs = [one.changes[0].put for one in with_changes(responses)]
+    pairs = [change.changes[0].put for change in with_changes(responses)]
     next(pair for pair in pairs if pair.create_revision < pair.mod_revision).create_revision += 1
 
 

@@ -132,7 +132,7 @@ def test_state_is_sent_again_after_table_is_replaced(
             for response in watch.until(last):
                 if response.state_begin:
                     pairs, incarnation = {}, response.incarnation
-                pairs.update((one.key, one.value) for one in response.pairs)
-                pairs.update(reported(one)[1:] for one in response.changes)
+                pairs.update((pair.key, pair.value) for pair in response.pairs)
+                pairs.update(reported(change)[1:] for change in response.changes)
             assert pairs == {**left, b"new": b""}
             assert incarnation != known.incarnation

@@ -27,7 +27,9 @@ def own_memory(node: Daemon) -> int:
 
 
 def data_file(node: Daemon, name: str) -> os.stat_result:
-    [place] = [one for one in node.environments() if "state-machine" in str(one)]
+    [place] = [
+        environment for environment in node.environments() if "state-machine" in str(environment)
+    ]
     return (place / name).stat()
 
 

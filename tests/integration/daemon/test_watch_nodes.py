@@ -161,16 +161,18 @@ def test_watchers_lose_no_change_while_node_rebuilds_tables(channels: list[grpc.
     )
     reset = unary(channels[1], "regatta.v1.Maintenance", "Reset", ResetResponse)
     with ExitStack() as stack:
-        calls = [stack.enter_context(watching(one, channels[1], table, 0)) for one in watchers]
-        for one, watch in zip(watchers, calls, strict=True):
-            one.take(watch.next())
+        calls = [
+            stack.enter_context(watching(watcher, channels[1], table, 0)) for watcher in watchers
+        ]
+        for watcher, watch in zip(watchers, calls, strict=True):
+            watcher.take(watch.next())
         asked = reset.future(ResetRequest(), timeout=TIMEOUT_S)
         for number in range(20):
             put(b"%d" % number, b"%d" % number)
         asked.result()
         put(b"last", b"")
-        for one, watch in zip(watchers, calls, strict=True):
-            follow(one, watch, written.newest)
+        for other, watch in zip(watchers, calls, strict=True):
+            follow(other, watch, written.newest)
     for one in watchers:
         while one.end < written.newest:
             with watching(one, channels[2], table, written.newest) as watch:

@@ -107,7 +107,7 @@ def test_token_from_incomplete_state_restarts_state(
     with Watch(channel, table.name, state=True, resume_token=token) as watch:
         *parts, end = watch.until(last)
     assert len(parts) > 1
-    (incomplete,) = {one.resume_token for one in parts}
+    (incomplete,) = {part.resume_token for part in parts}
     assert incomplete
     for resumed, restarts in ((incomplete, True), (end.resume_token, False)):
         with Watch(channel, table.name, state=True, resume_token=resumed) as watch:
@@ -152,8 +152,8 @@ def test_state_and_all_later_responses_are_exact(
         while len(seen) < 20:
             response = watch.next()
             assert response.resume_token
-            known.update((one.key, one.value) for one in response.pairs)
-            known.update(reported(one)[1:] for one in response.changes)
+            known.update((pair.key, pair.value) for pair in response.pairs)
+            known.update(reported(change)[1:] for change in response.changes)
             if seen or response.state_end:
                 seen[response.revision] = {key: value for key, value in known.items() if value}
     for revision, found in seen.items():

@@ -73,8 +73,10 @@ def test_each_watcher_receives_changes_of_its_keys(channel: grpc.Channel, table:
     ranges = {(text(3), random_.choice((b"", b"", b"\0", text(2)))) for _ in range(30)}
     ranges |= {(b"a", b"b"), (b"ab", b"ac"), (b"a\xff", b"b"), (b"\xff", b"\0"), (b"b", b"a")}
     calls = {
-        one: watch(channel, table=table, key=one[0], range_end=one[1], progress_interval_ms=100)
-        for one in sorted(ranges)
+        key_range: watch(
+            channel, table=table, key=key_range[0], range_end=key_range[1], progress_interval_ms=100
+        )
+        for key_range in sorted(ranges)
     }
     kv, puts, pairs = KV(channel), [], {}
     for _ in range(120):
@@ -85,12 +87,12 @@ def test_each_watcher_receives_changes_of_its_keys(channel: grpc.Channel, table:
                 RequestOp(request_delete_range=RequestOp.DeleteRange(key=start, range_end=end))
             )
         revision = kv.txn(pb.TxnRequest(table=table, success=operations)).header.revision
-        for one in operations:
-            if one.HasField("request_put"):
-                pairs[one.request_put.key] = one.request_put.value
-                puts.append((revision, one.request_put.key, one.request_put.value))
+        for operation in operations:
+            if operation.HasField("request_put"):
+                pairs[operation.request_put.key] = operation.request_put.value
+                puts.append((revision, operation.request_put.key, operation.request_put.value))
             else:
-                gone = one.request_delete_range
+                gone = operation.request_delete_range
                 for key in [key for key in pairs if is_selected(key, gone.key, gone.range_end)]:
                     del pairs[key]
     for (start, end), call in calls.items():

@@ -114,7 +114,7 @@ class Follower:
     def _add(self, response: pb.WatchResponse, changes: list[Reported]) -> None:
         span = self.spans[-1]
         least = self._pending[-1].revision if self._pending else span.end + 1
-        revisions = [one.revision for one in changes]
+        revisions = [change.revision for change in changes]
         if [least, *revisions] != sorted([least, *revisions]) or response.revision < max(
             revisions, default=span.end
         ):
@@ -145,7 +145,7 @@ def judge(log: Log, followers: Sequence[Follower]) -> list[str]:
     """
     last = followers[0].spans[0].end if len(followers[0].spans) > 1 else math.inf
     # Watchers of the whole table go first, to establish which writes in doubt took effect.
-    for follower in sorted(followers, key=lambda one: one.selection != EVERYTHING):
+    for follower in sorted(followers, key=lambda other: other.selection != EVERYTHING):
         if not follower.newest_only:
             learn(log, follower)
     found = list(log.faults)
@@ -172,7 +172,7 @@ def compare(log: Log, follower: Follower, span: Span) -> list[str]:
     selection = follower.selection
     written = log.changes(selection, span.begin, span.end)
     if follower.newest_only:
-        sent = {one[:2] for one in span.changes}
+        sent = {change[:2] for change in span.changes}
         needless = log.superseded(selection)
         written = [one for one in written if one[:2] in sent or one not in needless]
     return wrong_pairs(span, log.state(selection, span.begin)) or first_difference(span, written)

@@ -60,7 +60,9 @@ class Watch:
 
     def changes(self, revision: int) -> list[Reported]:
         """Return the next changes, up to *revision*."""
-        return [reported(one) for response in self.until(revision) for one in response.changes]
+        return [
+            reported(change) for response in self.until(revision) for change in response.changes
+        ]
 
     def end(self) -> tuple[str, str]:
         """Read until the stream fails, and return the error's code and message."""

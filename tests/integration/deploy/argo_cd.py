@@ -44,7 +44,9 @@ class Application:
             if "Prune=false" not in live:
                 self._kubectl("delete", name, "--ignore-not-found")
         replaced = [
-            one for one in objects.values() if {"Force=true", "Replace=true"} <= sync_options(one)
+            item
+            for item in objects.values()
+            if {"Force=true", "Replace=true"} <= sync_options(item)
         ]
         self._delete(replaced)
         self._kubectl("apply", "--filename=-", objects=list(objects.values()))
@@ -62,14 +64,14 @@ class Application:
     def _run_hooks(self, hooks: list[Object]) -> None:
         self._delete(hooks)
         self._kubectl("apply", "--filename=-", objects=hooks)
-        for name in (one["metadata"]["name"] for one in hooks if one["kind"] == "Job"):
+        for name in (hook["metadata"]["name"] for hook in hooks if hook["kind"] == "Job"):
             if "Failed" in wait_until(lambda job=name: self._outcome(job), self._release.logs):
                 raise SyncError(self._release.logs())
 
     def _outcome(self, job: str) -> set[str]:
         found = self._release.plane.get(self._release.namespace, f"jobs/{job}", "apis/batch/v1")
         conditions = found["status"].get("conditions", [])
-        return {one["type"] for one in conditions} & {"Complete", "Failed"}
+        return {condition["type"] for condition in conditions} & {"Complete", "Failed"}
 
     def _delete(self, objects: list[Object]) -> None:
         if objects:

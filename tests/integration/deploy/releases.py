@@ -99,7 +99,9 @@ class Release:
         def ids() -> list[int]:
             if self.kubelet.pod(self.namespace, f"{self.prefix}-{count}"):
                 return []
-            if not all(self.pod(one).is_ready and not self.problem(one) for one in range(count)):
+            if not all(
+                self.pod(number).is_ready and not self.problem(number) for number in range(count)
+            ):
                 return []
             rows = [line.split() for line in self.regatta("members", "list").splitlines()[1:]]
             is_settled = [row[1:3] for row in rows] == [["voter", "up"]] * count

@@ -38,7 +38,7 @@ def services():
 
 
 def nodes_of(services):
-    return {name: one for name, one in services.items() if one["image"] == "regatta"}
+    return {name: service for name, service in services.items() if service["image"] == "regatta"}
 
 
 def mounted(service) -> dict[str, Path]:
@@ -75,10 +75,12 @@ def test_grafana_is_given_prometheus_and_dashboard(services):
         yaml.safe_load(files[f"/etc/grafana/provisioning/{kind}/regatta.yml"].read_text())
         for kind in ("datasources", "dashboards")
     )
-    assert [one["url"] for one in sources["datasources"]] == ["http://prometheus:9090"]
+    assert [source["url"] for source in sources["datasources"]] == ["http://prometheus:9090"]
     home = services["grafana"]["environment"]["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"]
     assert files[home] == ROOT / "deploy/grafana/regatta.json"
-    assert [one["options"]["path"] for one in dashboards["providers"]] == [str(Path(home).parent)]
+    assert [dashboard["options"]["path"] for dashboard in dashboards["providers"]] == [
+        str(Path(home).parent)
+    ]
 
 
 @needs_promtool

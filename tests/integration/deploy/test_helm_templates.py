@@ -68,17 +68,17 @@ def objects(values: Object, *flags: str, chart: Path = CHART) -> list[Object]:
 
 
 def rendered(values: Object, kind: str) -> list[Object]:
-    return [one for one in objects(values) if one["kind"] == kind]
+    return [item for item in objects(values) if item["kind"] == kind]
 
 
 def pod_templates(found: list[Object]) -> dict[str, Object]:
     """Return the templates of all pods by the names of their workloads, without checksums."""
     return {
-        re.sub(r"-[0-9a-f]{8}$", "", one["metadata"]["name"]): (
-            one["spec"].get("jobTemplate", one)["spec"]["template"]
+        re.sub(r"-[0-9a-f]{8}$", "", document["metadata"]["name"]): (
+            document["spec"].get("jobTemplate", document)["spec"]["template"]
         )
-        for one in found
-        if one["kind"] in ("StatefulSet", "Job", "CronJob")
+        for document in found
+        if document["kind"] in ("StatefulSet", "Job", "CronJob")
     }
 
 
@@ -98,11 +98,15 @@ def selectors(value: object) -> Iterator[Object]:
 def settings_of(values: Object, root: Path) -> Settings:
     """Return the settings of pod 1, with each mount as a directory below *root*."""
     (stateful_set,) = rendered(values, "StatefulSet")
-    (config,) = (one for one in rendered(values, "ConfigMap") if "config.yaml" in one["data"])
+    (config,) = (
+        document for document in rendered(values, "ConfigMap") if "config.yaml" in document["data"]
+    )
     (container,) = stateful_set["spec"]["template"]["spec"]["containers"]
     mounts = [mount["mountPath"] for mount in container["volumeMounts"]]
     variables = {"POD_NAME": "hub-regatta-1", "REGATTA_KAFKA_PROPERTY": "sasl.username=kv"}
-    for name, value in ((one["name"], one["value"]) for one in container["env"] if "value" in one):
+    for name, value in (
+        (item["name"], item["value"]) for item in container["env"] if "value" in item
+    ):
         variables[name] = expanded(value, variables)
         if value.startswith("/"):
             assert str(Path(value).parent) in mounts
@@ -209,15 +213,15 @@ def test_network_policy_admits_only_named_pods() -> None:
 def test_cert_manager_issues_mounted_secrets_and_never_shares_peer_ca() -> None:
     values = {"certManager": {"enabled": True, "issuerRef": {"kind": "ClusterIssuer", "name": "x"}}}
     issuers = {
-        one["spec"]["secretName"]: one["spec"]["issuerRef"]["name"]
-        for one in rendered(values, "Certificate")
+        document["spec"]["secretName"]: document["spec"]["issuerRef"]["name"]
+        for document in rendered(values, "Certificate")
     }
     assert issuers == {
         "hub-regatta-tls": "x",
         "hub-regatta-peer-tls": "hub-regatta-peer-ca",
         "hub-regatta-peer-ca": "hub-regatta-self-signed",
     }
-    (plan,) = (one["data"]["plan.json"] for one in rendered(values, "Secret"))
+    (plan,) = (document["data"]["plan.json"] for document in rendered(values, "Secret"))
     assert list(json.loads(base64.b64decode(plan))["secrets"]) == ["acl"]
 
 
@@ -233,7 +237,7 @@ def test_alerts_are_valid_and_select_only_this_release(tmp_path: Path) -> None:
     for expression in rules.values():
         matchers = re.findall(r"\{[^}]*\}", expression)
         assert matchers
-        assert all(one.startswith('{namespace="kv", job="hub-regatta"') for one in matchers)
+        assert all(matcher.startswith('{namespace="kv", job="hub-regatta"') for matcher in matchers)
 
 
 @needs_helm
@@ -275,14 +279,14 @@ def test_invalid_values_are_rejected(values: Object, problem: str) -> None:
 @pytest.mark.quick_cases(1)
 def test_rendering_is_repeatable_and_has_no_secrets(values: Object) -> None:
     assert helm(values).stdout == helm(values).stdout
-    assert [list(one["data"]) for one in rendered(values, "Secret")] == [["plan.json"]]
+    assert [list(document["data"]) for document in rendered(values, "Secret")] == [["plan.json"]]
 
 
 @needs_helm
 @pytest.mark.parametrize("values", [NAMED, PLAINTEXT])
 @pytest.mark.long
 def test_no_permissions_are_granted_if_nothing_is_generated(values: Object) -> None:
-    assert not {"Role", "Secret"} & {one["kind"] for one in objects(values)}
+    assert not {"Role", "Secret"} & {item["kind"] for item in objects(values)}
 
 
 @needs_helm
@@ -328,11 +332,13 @@ def test_sidecars_are_native_if_kubernetes_supports_it(version: str, is_native: 
 @pytest.mark.parametrize(("mesh", "port"), [("istio", 15008), ("linkerd", 4143)])
 @pytest.mark.long
 def test_mesh_may_tunnel_and_treats_raft_port_as_opaque(mesh: str, port: int) -> None:
-    found = {(one["kind"], one["metadata"]["name"]): one for one in objects({"serviceMesh": mesh})}
+    found = {
+        (item["kind"], item["metadata"]["name"]): item for item in objects({"serviceMesh": mesh})
+    }
     for rule in found["NetworkPolicy", "hub-regatta"]["spec"]["ingress"]:
         assert ({"port": port} in rule["ports"]) == ("ipBlock" not in rule["from"][0])
     peers = found["Service", "hub-regatta-peers"]
-    protocols = {one["name"]: one.get("appProtocol") for one in peers["spec"]["ports"]}
+    protocols = {peer["name"]: peer.get("appProtocol") for peer in peers["spec"]["ports"]}
     assert protocols == {"api": None, "raft": "tcp", "admin": None}
     for one in peers, found["StatefulSet", "hub-regatta"]["spec"]["template"]:
         opaque = one["metadata"].get("annotations", {}).get("config.linkerd.io/opaque-ports")
@@ -384,23 +390,27 @@ def test_each_alias_selects_only_its_own_cluster(
     }
     chart = parent_chart(tmp_path / "shop", *overrides)
     found = objects({**values, "global": {"imageRegistry": "example.com"}}, chart=chart)
-    assert len({(one["kind"], one["metadata"]["name"]) for one in found}) == len(found)
-    assert {one["metadata"]["name"] for one in found if one["kind"] == "StatefulSet"} == prefixes
+    assert len({(document["kind"], document["metadata"]["name"]) for document in found}) == len(
+        found
+    )
+    assert {
+        document["metadata"]["name"] for document in found if document["kind"] == "StatefulSet"
+    } == prefixes
     targets = {name: pod["metadata"]["labels"] for name, pod in pod_templates(found).items()}
     targets |= {
-        f"{one['metadata']['name']}-service": one["metadata"]["labels"]
-        for one in found
-        if one["kind"] == "Service"
+        f"{document['metadata']['name']}-service": document["metadata"]["labels"]
+        for document in found
+        if document["kind"] == "Service"
     }
     kinds = set()
-    for one in found:
-        part = one["spec"]["template"] if one["kind"] == "StatefulSet" else one
+    for document in found:
+        part = document["spec"]["template"] if document["kind"] == "StatefulSet" else document
         for selector in selectors(part):
-            (prefix,) = filter(one["metadata"]["name"].startswith, prefixes)
+            (prefix,) = filter(document["metadata"]["name"].startswith, prefixes)
             selected = [name for name in targets if selector.items() <= targets[name].items()]
             assert selected
             assert all(name.startswith(prefix) for name in selected)
-            kinds.add(one["kind"])
+            kinds.add(document["kind"])
     assert kinds == {
         *("Service", "StatefulSet", "PodDisruptionBudget", "NetworkPolicy", "ServiceMonitor")
     }
@@ -412,7 +422,11 @@ def test_cluster_is_the_same_with_and_without_other_alias(tmp_path: Path) -> Non
     def first_cluster(*aliases: str) -> list[Object]:
         values = {alias: {**EVERYTHING, "fullnameOverride": alias} for alias in aliases}
         found = objects(values, chart=parent_chart(tmp_path / "shop", *aliases))
-        return [one for one in found if one["metadata"]["labels"]["regatta-cluster"] == "a"]
+        return [
+            document
+            for document in found
+            if document["metadata"]["labels"]["regatta-cluster"] == "a"
+        ]
 
     assert first_cluster("a") == first_cluster("a", "b") != []
 
@@ -424,9 +438,9 @@ def test_nested_charts_have_separate_clusters(tmp_path: Path) -> None:
     chart = parent_chart(tmp_path / "shop", "", chart=billing)
     shutil.copytree(CHART, chart / "charts/regatta")
     services = {
-        one["metadata"]["name"]: one["spec"]["selector"]["regatta-cluster"]
-        for one in objects({}, chart=chart)
-        if one["kind"] == "Service" and "clusterIP" not in one["spec"]
+        item["metadata"]["name"]: item["spec"]["selector"]["regatta-cluster"]
+        for item in objects({}, chart=chart)
+        if item["kind"] == "Service" and "clusterIP" not in item["spec"]
     }
     assert services == {name: name for name in ("hub-regatta", "hub-billing-regatta")}
 
@@ -456,11 +470,11 @@ def test_names_and_immutable_fields_are_those_of_released_chart(
                 for alias, override in overrides.items()
             }
         found = {}
-        for one in objects(values, chart=chart):
-            name, spec = one["metadata"]["name"], one.get("spec")
-            if one["kind"] == "StatefulSet":
+        for item in objects(values, chart=chart):
+            name, spec = item["metadata"]["name"], item.get("spec")
+            if item["kind"] == "StatefulSet":
                 found[name] = {**spec, "template": spec["template"]["spec"]["securityContext"]}
-            elif one["kind"] == "Service" and not overrides:
+            elif item["kind"] == "Service" and not overrides:
                 found[f"Service {name}"] = spec["selector"]
         return found
 

@@ -314,7 +314,7 @@ def apply_released_chart(hub: Release, directory: Path) -> list[Object]:
     hub.plane.kubectl("apply", "--filename=-", objects=objects)
     assert hub.settled(1) == [1]
     hub.regatta("put", "t", "key", "value")
-    return [one for one in objects if one["kind"] == "Secret"]
+    return [item for item in objects if item["kind"] == "Secret"]
 
 
 def test_kubectl_prunes_no_secrets_once_hook_has_run(hub: Release, tmp_path: Path) -> None:

@@ -129,4 +129,6 @@ def next_events(stream: WatchStream, count: int = 1) -> list[Event]:
 
 def changes(events: list[Event]) -> list[tuple[bytes, bytes | None]]:
     """Return the key and the new value of each event; None stands for a delete."""
-    return [(one.kv.key, None if one.type == Event.DELETE else one.kv.value) for one in events]
+    return [
+        (event.kv.key, None if event.type == Event.DELETE else event.kv.value) for event in events
+    ]

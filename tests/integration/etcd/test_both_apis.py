@@ -82,7 +82,7 @@ def test_own_writes_that_keep_the_ttl_keep_the_lease(
         table.put(prefix, "1", keep_ttl=True)
         table.increment(prefix)
         events = next_events(stream, 2)
-    assert [(one.kv.version, one.kv.lease) for one in events] == [(2, lease), (3, lease)]
+    assert [(event.kv.version, event.kv.lease) for event in events] == [(2, lease), (3, lease)]
     etcd.lease_revoke(ID=lease)
     assert prefix not in table
 
@@ -113,7 +113,7 @@ def test_own_delete_of_large_range_has_event_for_each_key(
         table.delete_range(prefix=prefix)
         events = next_events(stream, len(keys))
     assert changes(events) == [(key, None) for key in keys]
-    assert {one.prev_kv.value for one in events} == {b"1"}
+    assert {event.prev_kv.value for event in events} == {b"1"}
 
 
 def test_own_txn_that_writes_a_key_twice_ends_with_the_stored_pair(
@@ -137,7 +137,7 @@ def test_touch_changes_neither_version_nor_revision(
         assert etcd.range(key=prefix) == before
         etcd.put(key=prefix, value=b"2")
         assert changes(next_events(stream)) == [(prefix, b"2")]
-    assert [one.deadline_ms for one in table.scan(prefix=prefix)] == [0]
+    assert [pair.deadline_ms for pair in table.scan(prefix=prefix)] == [0]
 
 
 @pytest.mark.long
@@ -173,8 +173,13 @@ def test_etcd_writes_appear_in_own_reads_watches_and_history(
         (fourth, a, b"2", None),
     ]
     assert watched == sorted(
-        (one.revision, one.key, one.before and one.before.value, one.after and one.after.value)
-        for one in table.history(prefix=prefix, since=first - 1)
+        (
+            change.revision,
+            change.key,
+            change.before and change.before.value,
+            change.after and change.after.value,
+        )
+        for change in table.history(prefix=prefix, since=first - 1)
     )
     assert list(table.scan(prefix=prefix, at=second)) == pairs
 
@@ -187,11 +192,11 @@ def test_own_reads_do_not_show_lease_records(etcd: Client, table: Table) -> None
     revision = etcd.put(key=keys[0], lease=lease).header.revision
     assert table.count() == len(list(table.keys())) == count + 2
     assert table.count(start=start) == table.count(start=start, at=revision - 1) == 2
-    assert [one.key for one in table.scan(start=start, limit=2)] == keys
-    assert [one.key for one in table.scan(start=start, at=revision - 1)] == keys
-    assert [one.key for one in table.txn(then=Scan(start=start)).results[0].pairs] == keys
+    assert [pair.key for pair in table.scan(start=start, limit=2)] == keys
+    assert [pair.key for pair in table.scan(start=start, at=revision - 1)] == keys
+    assert [pair.key for pair in table.txn(then=Scan(start=start)).results[0].pairs] == keys
     found = etcd.range(key=start, range_end=b"\0")
-    assert ([one.key for one in found.kvs], found.count) == (keys, 2)
+    assert ([pair.key for pair in found.kvs], found.count) == (keys, 2)
     assert get(etcd, lease_key(lease)) is None
     etcd.lease_revoke(ID=lease)
 
@@ -218,9 +223,11 @@ def test_own_watch_history_and_diff_do_not_show_lease_records(
         assert next(live).key == prefix
     with table.watch(since=since) as replayed:
         assert next(replayed).key == prefix
-    assert [one.key for one in table.history(since=since)] == [prefix]
-    assert [one.key for one in table.diff(since)] == [prefix]
-    assert [one.key for one in table.rollback(since, dry_run=True).differences] == [prefix]
+    assert [change.key for change in table.history(since=since)] == [prefix]
+    assert [difference.key for difference in table.diff(since)] == [prefix]
+    assert [difference.key for difference in table.rollback(since, dry_run=True).differences] == [
+        prefix
+    ]
     with table.mirror(prefix=LEASE_PREFIX[:9]) as mirror:
         assert not list(mirror)
 

@@ -148,8 +148,8 @@ def test_lease_expiry_reaches_watchers(leader: Client, follower: Client, prefix:
         lease = grant(leader, *keys, ttl_s=SHORT_TTL_S)
         puts, deletes = next_events(stream), next_events(stream)
     assert changes(deletes) == [(key, None) for key in keys]
-    assert [one.prev_kv for one in deletes] == [one.kv for one in puts]
-    assert len({one.kv.mod_revision for one in deletes}) == 1
+    assert [delete.prev_kv for delete in deletes] == [put.kv for put in puts]
+    assert len({delete.kv.mod_revision for delete in deletes}) == 1
     assert follower.lease_time_to_live(ID=lease).TTL == -1
 
 

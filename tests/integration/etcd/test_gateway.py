@@ -221,7 +221,7 @@ def test_errors_have_status_code_and_message(
 def test_malformed_bodies_are_rejected(http: Connection, path: str) -> None:
     fields = b'{"key": "!"}', b'{"key": 1}', b'{"key": "YQ==", "watch_id": "x", "limit": "x"}'
     wrapped = b'{"create_request": %b}' if path == "watch" else b"%b"
-    for body in b"{", b"[]", b"1", b"\xff", b"[" * 5000, *(wrapped % one for one in fields):
+    for body in b"{", b"[]", b"1", b"\xff", b"[" * 5000, *(wrapped % field for field in fields):
         response = http.ask("POST", f"/v3/{path}", body)
         assert (response.status, response.json["code"]) == (400, 3), body[:50]
 

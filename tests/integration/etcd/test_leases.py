@@ -50,8 +50,8 @@ def test_expiry_deletes_all_keys_in_one_revision(etcd: Client, prefix: bytes) ->
         response = stream.receive()
     assert time.monotonic() - renewed_s >= SHORT_TTL_S
     assert changes(response.events) == [(key, None) for key in keys]
-    assert [one.prev_kv for one in response.events] == list(before.kvs)
-    [revision] = {one.kv.mod_revision for one in response.events}
+    assert [event.prev_kv for event in response.events] == list(before.kvs)
+    [revision] = {other.kv.mod_revision for other in response.events}
     assert etcd.range(**under(prefix), revision=revision).count == 0
     assert etcd.range(**under(prefix), revision=revision - 1).kvs == before.kvs
 
@@ -61,7 +61,7 @@ def test_expired_lease_is_unknown_and_spares_detached_keys(etcd: Client, prefix:
     other, lease = grant(etcd), grant(etcd, kept, moved, ending, ttl_s=SHORT_TTL_S)
     etcd.txn(success=[op_put(kept), op_put(moved, lease=other)])
     wait_until(lambda: get(etcd, ending) is None, "the expiry")
-    assert [one.key for one in etcd.range(**under(prefix)).kvs] == [kept, moved]
+    assert [pair.key for pair in etcd.range(**under(prefix)).kvs] == [kept, moved]
     assert etcd.lease_time_to_live(ID=lease).TTL == -1
     assert refusal(etcd.put, key=ending, lease=lease) == LEASE_NOT_FOUND
     with etcd.lease_keep_alive() as renewals:
@@ -145,7 +145,9 @@ def test_leases_and_watches_survive_leader_change(site: EtcdSite) -> None:
     expected = state_of(clients[0])
     assert [state_of(client) for client in clients] == [expected] * 3
     urls = [[etcd_url(node)] for node in nodes]
-    wait_until(lambda: [one.clientURLs for one in clients[0].member_list().members] == urls, "URLs")
+    wait_until(
+        lambda: [member.clientURLs for member in clients[0].member_list().members] == urls, "URLs"
+    )
     before = clients[0].status()
     leader, _ = nodes.pop(before.leader - 1), clients.pop(before.leader - 1)
     with watching(clients[0], **EVERYTHING) as stream:
@@ -228,6 +230,6 @@ def test_new_member_gets_versions_and_leases_by_snapshot(site: EtcdSite) -> None
     assert joined.status().header.cluster_id == client.status().header.cluster_id
     with watching(joined, **EVERYTHING, prev_kv=True) as stream:
         joined.lease_revoke(ID=lease)
-        assert [one.prev_kv.version for one in next_events(stream)] == [1, 2]
+        assert [event.prev_kv.version for event in next_events(stream)] == [1, 2]
     assert state_of(joined) == state_of(client)
     assert site.client(new).hash(TABLE) == site.client(nodes[0]).hash(TABLE)

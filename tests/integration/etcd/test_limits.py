@@ -32,7 +32,9 @@ MIB = 1 << 20
 
 def put_large(client: Client, prefix: bytes, count: int = 24) -> list[tuple[bytes, bytes]]:
     """Put keys with a quarter of a MiB each, and return them with their values."""
-    pairs = [(b"%b%03d" % (prefix, one), bytes([one]) * (MIB // 4)) for one in range(count)]
+    pairs = [
+        (b"%b%03d" % (prefix, number), bytes([number]) * (MIB // 4)) for number in range(count)
+    ]
     for key, value in pairs:
         client.put(key=key, value=value)
     return pairs
@@ -41,7 +43,7 @@ def put_large(client: Client, prefix: bytes, count: int = 24) -> list[tuple[byte
 def test_range_of_several_mib_is_complete(etcd: Client, prefix: bytes) -> None:
     pairs = put_large(etcd, prefix)
     found = etcd.range(**under(prefix))
-    assert [(one.key, one.value) for one in found.kvs] == pairs
+    assert [(pair.key, pair.value) for pair in found.kvs] == pairs
     assert (found.count, found.more) == (len(pairs), False)
     chunks = [one.range_response for one in etcd.range_stream(**under(prefix))]
     assert len(chunks) > 1
@@ -54,7 +56,7 @@ def test_short_write_returns_large_previous_value(etcd: Client, prefix: bytes) -
     assert etcd.delete_range(key=second[0], prev_kv=True).prev_kvs[0].value == second[1]
     done = etcd.txn(success=[{"request_put": {"key": third[0], "prev_kv": True}}])
     assert done.responses[0].response_put.prev_kv.value == third[1]
-    assert [(one.key, one.version) for one in etcd.range(**under(prefix)).kvs] == [
+    assert [(pair.key, pair.version) for pair in etcd.range(**under(prefix)).kvs] == [
         (first[0], 2),
         (third[0], 2),
     ]
@@ -73,11 +75,11 @@ def test_other_responses_of_several_mib_are_complete(etcd: Client, prefix: bytes
         watching(etcd, **under(prefix), prev_kv=True, fragment=True) as fragments,
     ):
         assert list(etcd.delete_range(**under(prefix), prev_kv=True).prev_kvs) == pairs
-        assert [one.prev_kv for one in stream.receive().events] == pairs
+        assert [event.prev_kv for event in stream.receive().events] == pairs
         parts = [fragments.receive()]
         while parts[-1].fragment:
             parts.append(fragments.receive())
-    assert [one.prev_kv for part in parts for one in part.events] == pairs
+    assert [other.prev_kv for part in parts for other in part.events] == pairs
     assert max(part.ByteSize() for part in parts) < 2 * MIB
     assert list(etcd.range(**under(prefix), revision=whole.header.revision).kvs) == pairs
 
@@ -101,7 +103,7 @@ def test_pages_keep_revision_and_count_during_writes(etcd: Client, prefix: bytes
         assert (page.count, page.more) == (len(keys) - start, start + 150 < len(keys))
         fields["key"] = page.kvs[-1].key + b"\0"
         etcd.delete_range(key=keys[-1 - start // 150])
-        etcd.txn(success=[op_put(b"%bnew %d %d" % (prefix, start, one)) for one in range(3)])
+        etcd.txn(success=[op_put(b"%bnew %d %d" % (prefix, start, index)) for index in range(3)])
         newest = etcd.range(**fields, limit=1)
         assert newest.count == len(etcd.range(**fields).kvs)
 
@@ -245,7 +247,7 @@ def test_highest_limits_hold_for_replicas_followers_and_backups(
     assert "at most 2097152" in refusal(client.put, key=b"z", value=bytes(3 * limits.MIB))[1]
     assert "too many operations" in refusal(leader.txn, success=list(map(op_put, keys[:129])))[1]
     expected = state_of(client)
-    assert all(state_of(site.etcd(one)) == expected for one in nodes)
+    assert all(state_of(site.etcd(node)) == expected for node in nodes)
     command(nodes[0], "backup", backup, "--incremental")
     command(other := site.started("other"), "restore", backup)
     assert once_available(state_of, site.etcd(other)) == expected

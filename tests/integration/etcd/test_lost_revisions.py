@@ -132,7 +132,7 @@ def test_revision_stays_lost_in_a_copy_without_later_changes(site: EtcdSite) -> 
     read = once_available(below.range, key=b"k").header.revision
     with watching(below, key=b"k", start_revision=read) as watch:
         below.put(key=b"k", value=b"new")
-        assert [one.kv.value for one in next_events(watch, 2)] == [b"shared", b"new"]
+        assert [event.kv.value for event in next_events(watch, 2)] == [b"shared", b"new"]
     check_lost(site, edge, shared, lost)
     assert refusal(below.range, key=b"k", revision=lost[0]) == COMPACTED
 

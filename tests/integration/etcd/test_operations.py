@@ -110,7 +110,7 @@ def test_incremental_backup_restores_into_another_cluster(site: EtcdSite, node: 
     site.client(other).restore(site.directory)
     restored = once_available(state_of, there := site.etcd(other))
     assert restored == state_of(client)
-    assert there.status().header.revision >= max(one.mod_revision for one in restored.pairs)
+    assert there.status().header.revision >= max(pair.mod_revision for pair in restored.pairs)
     assert command(other, "hash", TABLE) == command(node, "hash", TABLE)
     check_lease_ends_with_its_keys(there, lease)
 
@@ -133,10 +133,14 @@ def test_rollback_reaches_watchers_as_ordinary_events(site: EtcdSite, node: Daem
     lease = grant(client, b"new")
     with watching(client, **EVERYTHING, prev_kv=True) as stream:
         command(node, "rollback", TABLE, f"--to={revision}", "--yes")
-        events = sorted(next_events(stream), key=lambda one: one.kv.key)
+        events = sorted(next_events(stream), key=lambda event: event.kv.key)
     assert changes(events) == [(b"changed", b"1"), (b"deleted", b"1"), (b"new", None)]
-    assert [(one.prev_kv.version, one.kv.version) for one in events] == [(2, 3), (0, 1), (1, 0)]
-    assert state_of(client) == ([one.kv for one in events[:2]], {lease: (LONG_TTL_S, [])})
+    assert [(other.prev_kv.version, other.kv.version) for other in events] == [
+        (2, 3),
+        (0, 1),
+        (1, 0),
+    ]
+    assert state_of(client) == ([event.kv for event in events[:2]], {lease: (LONG_TTL_S, [])})
 
 
 def test_rollback_attaches_keys_to_their_lease_again(site: EtcdSite, node: Daemon) -> None:
@@ -208,7 +212,7 @@ def test_delete_of_all_keys_keeps_leases(site: EtcdSite, node: Daemon) -> None:
     before = state_of(client)
     with watching(client, **EVERYTHING, prev_kv=True) as stream:
         assert client.delete_range(**EVERYTHING).deleted == len(before.pairs)
-        assert [one.prev_kv for one in next_events(stream)] == before.pairs
+        assert [event.prev_kv for event in next_events(stream)] == before.pairs
     leases = {one: (found.granted_s, []) for one, found in before.leases.items()}
     assert state_of(client) == ([], leases)
     client.put(key=b"a")
@@ -222,7 +226,7 @@ def test_own_delete_of_all_keys_revokes_all_leases(site: EtcdSite, node: Daemon)
     before = state_of(client)
     with watching(client, **EVERYTHING, prev_kv=True) as stream:
         deleted = site.table(node).delete_range(everything=True)
-        assert [one.prev_kv for one in next_events(stream)] == before.pairs
+        assert [event.prev_kv for event in next_events(stream)] == before.pairs
     assert state_of(client) == ([], {})
     client.lease_grant(ID=lease, TTL=LONG_TTL_S)
     assert state_of(client) == ([], {lease: (LONG_TTL_S, [])})

@@ -138,16 +138,16 @@ def test_permissions_apply(tmp_path: Path, certificate: Certificate) -> None:
 
 def test_reads_in_a_cluster_are_linearizable(site: EtcdSite) -> None:
     nodes = site.cluster("--api.workers=1")
-    for one in nodes:
-        one.__class__ = Node
+    for other in nodes:
+        other.__class__ = Node
     site.start(*nodes)
     for one in nodes:
         wait_for_readers(one)
-    readers = [site.stack.enter_context(reader_client(one)[0]) for one in nodes]
+    readers = [site.stack.enter_context(reader_client(other)[0]) for other in nodes]
     for number in range(300):
         value = b"%d" % number
         once_available(readers[number % 3].put, key=b"a", value=value)
-        assert [get(one, b"a").value for one in readers] == [value] * 3
+        assert [get(other, b"a").value for other in readers] == [value] * 3
     nodes[1].kill_9(), nodes[2].kill_9()
     assert refusal(readers[0].range, key=b"a")[0] == "UNAVAILABLE"
     assert get(readers[0], b"a", serializable=True).value == b"299"

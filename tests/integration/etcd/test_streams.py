@@ -171,5 +171,5 @@ def test_leases_that_expire_together_end_in_small_responses(site: EtcdSite) -> N
                 response = stream.receive()
                 assert response.ByteSize() <= limits.etcd_request_bytes_default
                 assert response.header.revision == response.events[-1].kv.mod_revision
-                revisions.update(one.kv.mod_revision for one in response.events)
+                revisions.update(event.kv.mod_revision for event in response.events)
                 assert set(revisions.values()) == {2}

@@ -62,12 +62,14 @@ def test_probes_have_the_paths_and_texts_of_etcd(shared_daemon: Daemon, etcd: Cl
 def test_probes_and_metrics_show_the_loss_of_the_leader(site: EtcdSite) -> None:
     site.start(*(nodes := site.cluster()))
     once_available(site.etcd(nodes[0]).put, key=b"a")
-    before = [metrics_of(one) for one in nodes]
+    before = [metrics_of(node) for node in nodes]
     assert sum(one("etcd_server_is_leader") for one in before) == 1
     assert before[0]("etcd_server_leader_changes_seen_total") >= 1
     assert before[0]("etcd_disk_wal_fsync_duration_seconds_count") > 0
     assert not before[0].labels("etcd_server_quota_backend_bytes")
-    assert {one["grpc_service"][:2] for one in before[0].labels("grpc_server_handled_total")} == {
+    assert {
+        label["grpc_service"][:2] for label in before[0].labels("grpc_server_handled_total")
+    } == {
         "et",
         "v3",
     }
@@ -86,10 +88,10 @@ def test_probes_and_metrics_show_the_loss_of_the_leader(site: EtcdSite) -> None:
 @pytest.mark.parametrize("remedy", ["delete", "raise", "disarm"])
 def test_full_quota_raises_the_alarm_on_all_nodes(site: EtcdSite, remedy: str) -> None:
     site.start(*(nodes := site.cluster()))
-    clients = [site.etcd(one) for one in nodes]
+    clients = [site.etcd(node) for node in nodes]
     once_available(clients[0].put, key=b"a", value=bytes(9000))
     command(nodes[0], "tables", "set-quota", "etcd", "--max-bytes=10000")
-    assert not any(one.alarm().alarms for one in clients)
+    assert not any(client.alarm().alarms for client in clients)
     used = site.client(nodes[0]).tables.quotas("etcd")[0].used_bytes
     for size in 2000, 100_000:  # native, and in Python
         assert refusal(clients[0].put, key=b"b", value=bytes(size)) == NO_SPACE
@@ -108,7 +110,8 @@ def test_full_quota_raises_the_alarm_on_all_nodes(site: EtcdSite, remedy: str) -
         command(nodes[0], "tables", "set-quota", "etcd", "--max-bytes=20000")
     else:
         assert all(
-            one.alarm(action=AlarmRequest.DEACTIVATE, alarm="NOSPACE").alarms for one in clients
+            client.alarm(action=AlarmRequest.DEACTIVATE, alarm="NOSPACE").alarms
+            for client in clients
         )
     for client in clients:
         client.range(key=b"a")
@@ -194,7 +197,7 @@ def test_way_back_in_the_manual(site: EtcdSite) -> None:
     command(node, "restore", site.directory / "backup")
     for number in range(3000):
         client.put(key=b"many/%d" % number, value=b"\0\xff%d" % number)
-    kept = [(one.key, one.value) for one in client.range(**EVERYTHING).kvs if not one.lease]
+    kept = [(pair.key, pair.value) for pair in client.range(**EVERYTHING).kvs if not pair.lease]
     (site.directory / "etcd").mkdir()
     etcd = Etcd(site.directory / "etcd")
     site.stack.callback(etcd.kill_9)
@@ -209,7 +212,7 @@ def test_way_back_in_the_manual(site: EtcdSite) -> None:
     (site.directory / "default.etcd").rename(etcd.directory / "data")
     etcd.start()
     with etcd.client() as back:
-        assert [(one.key, one.value) for one in back.range(**EVERYTHING).kvs] == kept
+        assert [(pair.key, pair.value) for pair in back.range(**EVERYTHING).kvs] == kept
         assert (
             back.put(key=b"new").header.revision > client.range(key=b"a").header.revision > 10**13
         )

@@ -65,7 +65,7 @@ def first_events(client: Client, **fields) -> list:
         events = next_events(stream)
         while events[-1].kv.key != b"next":
             events += next_events(stream)
-    assert {one.kv.mod_revision for one in events[:-1]} <= {revision}
+    assert {event.kv.mod_revision for event in events[:-1]} <= {revision}
     return events[:-1]
 
 
@@ -93,7 +93,7 @@ def test_new_follower_sends_the_puts(site: EtcdSite) -> None:
     write(origin := site.etcd(leader))
     stored = list(origin.range(**EVERYTHING).kvs)
     client = site.etcd(site.started("follower", leaders=(leader,)))
-    assert [one.kv for one in first_events(client, prev_kv=True)] == stored
+    assert [event.kv for event in first_events(client, prev_kv=True)] == stored
 
 
 @pytest.mark.parametrize("cause", ["follower", "restore", "log"])

@@ -33,11 +33,12 @@ class AvroGenerator:
         }
         # Registries accept defaults that do not fit.
         listed = [
-            {"name": field, "type": one.schema, "default": None} for field, one in fields.items()
+            {"name": field, "type": other.schema, "default": None}
+            for field, other in fields.items()
         ]
 
         def value():
-            values = {field: one.value() for field, one in fields.items()}
+            values = {field: other.value() for field, other in fields.items()}
             return tuple({field: both[side] for field, both in values.items()} for side in (0, 1))
 
         return self._defined(Kind({"type": "record", **attributes, "fields": listed}, name, value))
@@ -117,7 +118,7 @@ class AvroGenerator:
             written, stored = one.value()
             return (None if one.label == "null" else {one.label: written}), stored
 
-        return Kind([one.schema for one in members.values()], "", value)
+        return Kind([member.schema for member in members.values()], "", value)
 
     def _collection(self, namespace, depth):
         item, is_map = self.any(namespace, depth - 1), self._chance.random() < 0.5

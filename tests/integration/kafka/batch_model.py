@@ -152,6 +152,6 @@ def check_aside(polled: Polled, model: Model, cursors: list[Cursor]) -> None:
     """Compare everything except the batches with the model."""
     found = [(skip.topic, skip.partition, skip.offset, skip.reason) for skip in polled.skips]
     assert found == model.skips
-    assert [id(one) for one in polled.events] == [id(one) for one in model.events]
-    assert {(one.topic, one.partition): one.position for one in cursors} == model.next
-    assert {(one.topic, one.partition): one.previous for one in cursors} == model.stored
+    assert [id(other) for other in polled.events] == [id(other) for other in model.events]
+    assert {(cursor.topic, cursor.partition): cursor.position for cursor in cursors} == model.next
+    assert {(cursor.topic, cursor.partition): cursor.previous for cursor in cursors} == model.stored

@@ -138,7 +138,7 @@ def row_with_lists(schema, row):
     """Return a row in which maps are lists, and neither lists nor their items are null."""
     if schema["type"] == "map":
         pairs = row.items() if isinstance(row, dict) else row or ()
-        return [row_with_lists(entry_of(schema), as_object(*one)) for one in pairs]
+        return [row_with_lists(entry_of(schema), as_object(*pair)) for pair in pairs]
     if schema["type"] == "array":
         return [row_with_lists(schema["items"], one) for one in row or () if one is not None]
     if schema["type"] == "struct" and row is not None:

@@ -41,7 +41,7 @@ def random_schema(chance, logical_types, depth=2):
             scale = str(chance.choice(SCALES))
             return {"type": "bytes", "name": DECIMAL, "version": 1, "parameters": {"scale": scale}}
         if turn < 6:
-            return chance.choice([one for one in logical_types if one["type"] != "array"])
+            return chance.choice([kind for kind in logical_types if kind["type"] != "array"])
         return {"type": chance.choice(PRIMITIVES)}
 
     def column():
@@ -143,8 +143,12 @@ def as_object(key, value):
 def cases(seed, logical_types, count):
     """Yield schemas with a row: each logical type, a struct of all, and *count* random ones."""
     chance = Random(seed)
-    columns = {f"column_{number}": one for number, one in enumerate(logical_types)}
-    schemas = [*logical_types, *({"type": one} for one in PRIMITIVES), struct_of("All", **columns)]
+    columns = {f"column_{number}": kind for number, kind in enumerate(logical_types)}
+    schemas = [
+        *logical_types,
+        *({"type": primitive} for primitive in PRIMITIVES),
+        struct_of("All", **columns),
+    ]
     schemas += [random_schema(chance, logical_types) for _ in range(count)]
     for schema in schemas:
         for _ in range(3):

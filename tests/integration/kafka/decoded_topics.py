@@ -37,7 +37,7 @@ async def consuming(
 ) -> AsyncIterator[Consumer]:
     """Run a consumer, by default in a new group, which the mock broker joins sooner."""
     properties = properties_of(cluster) | {"group.id": group or repr((topics, ttl_ms))}
-    names, loop = [one.topic for one in topics], asyncio.get_running_loop()
+    names, loop = [topic.topic for topic in topics], asyncio.get_running_loop()
     described = dict.fromkeys(names, description) if description else {}
     describe = describe or (lambda *_, **__: described)
     consumer = Consumer(

@@ -40,7 +40,7 @@ class ProtobufGenerator:
         number, first = len(self.files), len(self._messages)
         file = FileDescriptorProto(name=f"shop/{number}.proto", package=f"shop.v{number}")
         file.syntax = self._chance.choice(["proto2", "proto3"])
-        file.dependency.extend(one.name for one in self.files)
+        file.dependency.extend(file.name for file in self.files)
         self.files.append(file)
         for _ in range(self._chance.choice([1, 2, 70])):  # the last index takes two bytes
             self._message(file.message_type, f".{file.package}", (), self._chance.randrange(3))
@@ -61,7 +61,7 @@ class ProtobufGenerator:
         }
 
         def value(depth=2):
-            values = {field: one(depth) for field, one in fields.items()}
+            values = {field: other(depth) for field, other in fields.items()}
             return tuple({field: both[side] for field, both in values.items()} for side in (0, 1))
 
         self._messages.append(Kind(name, path, value))
@@ -91,8 +91,8 @@ class ProtobufGenerator:
 
             def entries(depth):
                 values = {
-                    str(one).lower(): item(depth)
-                    for one in SCALARS[key][: chance.randrange(3)]
+                    str(scalar).lower(): item(depth)
+                    for scalar in SCALARS[key][: chance.randrange(3)]
                     if depth
                 }
                 return tuple({one: both[side] for one, both in values.items()} for side in (0, 1))

@@ -40,7 +40,7 @@ class TokenHandler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers["Content-Length"]))
         parts = {"alg": "none"}, {"sub": "regatta", "exp": int(time.time()) + 3_600}
-        encoded = [base64.urlsafe_b64encode(json.dumps(one).encode()).decode() for one in parts]
+        encoded = [base64.urlsafe_b64encode(json.dumps(part).encode()).decode() for part in parts]
         token = ".".join([*(one.rstrip("=") for one in encoded), "unsigned"])
         body = json.dumps({"access_token": token}).encode()
         self.server.token_count += 1

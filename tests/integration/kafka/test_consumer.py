@@ -46,7 +46,7 @@ def test_history_names_topic_as_author(tmp_path: Path, cluster: MockCluster) -> 
                 await wait_until_async(lambda count=count: position(engine).next == count)
             service, caller = HistoryService(engine, frozenset([TABLE])), Context([], "", None)
             found = await service.changes(ChangesRequest(table=TABLE, key=b"key"), caller)
-            changes = [(one.kind, one.author) for one in found.changes if one.key]
+            changes = [(change.kind, change.author) for change in found.changes if change.key]
             author = f"kafka:{TOPIC}"
             assert changes == [(HistoryChange.DELETE, author), (HistoryChange.PUT, author)]
             with pytest.raises(InvalidArgument, match=TABLE_READ_ONLY):

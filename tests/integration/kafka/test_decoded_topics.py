@@ -176,7 +176,9 @@ def test_partitions_are_merged_by_decoded_key(tmp_path: Path, cluster: MockClust
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster, JSON) as consumer:
-            await wait_until_async(lambda: sum(one.next for one in engine.positions(TABLE)) == 4)
+            await wait_until_async(
+                lambda: sum(position.next for position in engine.positions(TABLE)) == 4
+            )
             expected = {b"0": b'"new"', b"1": b'"old"'}
             assert pairs(engine, TABLE) == expected
             await consumer.refill(TABLE)

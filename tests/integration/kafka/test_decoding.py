@@ -229,11 +229,11 @@ def test_avro_types(registry: StandInRegistry) -> None:
         ),
     }
     write = avro_writer(
-        registry, avro_record("Row", **{name: one[0] for name, one in cases.items()})
+        registry, avro_record("Row", **{name: case[0] for name, case in cases.items()})
     )
-    data = write({name: one[1] for name, one in cases.items()})
+    data = write({name: case[1] for name, case in cases.items()})
     decode = decoding(settings("avro"), registry.url)
-    assert stored(decode(data)) == {name: one[2] for name, one in cases.items()}
+    assert stored(decode(data)) == {name: case[2] for name, case in cases.items()}
     assert "1 bytes follow" in decode(data + b"x").problem
     assert "looks like JSON" in decode(b'{"id": 1}').problem
     assert stored(decode(avro_writer(registry, "string")("text"))) == "text"
@@ -474,7 +474,7 @@ def parts(decoder: Decoder, make: Callable[[], list[Message]]) -> list[DecodedPa
 
 
 def values(found: list[DecodedPart]) -> list[bytes | None]:
-    return [one.value() for part in found for one in part.messages]
+    return [message.value() for part in found for message in part.messages]
 
 
 @pytest.mark.long

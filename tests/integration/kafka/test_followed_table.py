@@ -19,7 +19,9 @@ async def produce_and_wait(cluster, engine, offset):
     partitions = range(partition_count)
     for partition in partitions:
         cluster.produce(TOPIC, numbered(partition, partition + 1), partition)
-    await wait_until_async(lambda: all(position(engine, one).next > offset for one in partitions))
+    await wait_until_async(
+        lambda: all(position(engine, partition).next > offset for partition in partitions)
+    )
 
 
 async def change(engine, command):

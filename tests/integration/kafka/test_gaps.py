@@ -483,7 +483,7 @@ def test_compaction_during_a_refill(tmp_path, broker, topic, writer, monkeypatch
 
     def poll_with_pause(client):
         messages = poll(client)
-        if 2 not in (offsets := [one.offset() for one in messages]):
+        if 2 not in (offsets := [message.offset() for message in messages]):
             return messages
         client.unassign()
         if is_overtaken:

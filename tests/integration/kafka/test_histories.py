@@ -133,7 +133,9 @@ def lose_half(broker: Broker, topic: str) -> None:
 def lose_applied_records(node, broker, topic, account, new_count=1_000) -> dict:
     """Make the broker replace records that the node has applied; return the topic's pairs."""
     Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("old", 1_000))
-    node.run_until(lambda engine: any(one.next == 1_000 for one in engine.positions(node.table)))
+    node.run_until(
+        lambda engine: any(position.next == 1_000 for position in engine.positions(node.table))
+    )
     lose_half(broker, topic)
     Writer(broker.address, account).send_all(topic, 0, numbered("new", new_count))
     kept = {record.key: record.value for record in read(broker.address, topic, 2_000, timeout_s=2)}
@@ -266,7 +268,7 @@ def test_table_is_refilled_if_tombstones_are_removed_while_node_is_down(
     table, node = topic.encode(), Node(tmp_path, broker, topic)
     broker.create_topic(topic, config=COMPACTED | {"delete.retention.ms": "1000"})
     writer.send_all(topic, 0, numbered("kept", 100) + numbered("gone", 100))
-    node.run_until(lambda engine: any(one.complete_ms for one in engine.positions(table)))
+    node.run_until(lambda engine: any(position.complete_ms for position in engine.positions(table)))
     stopped_s = time.monotonic()
     writer.send_all(topic, 0, [(key, None) for key, _ in numbered("gone", 100)])
     drop_markers(broker, writer, topic)

@@ -50,7 +50,7 @@ def move_keys(cluster: MockCluster, prefix: bytes = b"") -> dict[bytes, bytes]:
 
 async def until_read(engine: Engine, record_count: int) -> None:
     await wait_until_async(
-        lambda: sum(one.next for one in engine.positions(TABLE)) == record_count, 60
+        lambda: sum(position.next for position in engine.positions(TABLE)) == record_count, 60
     )
 
 
@@ -368,7 +368,9 @@ def test_winning_record_follows_offset_timestamp_and_partition_rules(
         for offset, (key, partition, time_ms) in enumerate(records)
     ]
     superseded = RecentKeys(1 << 20).resolve(messages)
-    left = [one for one in messages if (one.partition(), one.offset()) not in superseded]
+    left = [
+        message for message in messages if (message.partition(), message.offset()) not in superseded
+    ]
     of_key = [one for one in left if one.key() == b"a"]
     assert of_key[-1] is messages[winner]
     assert len({one.partition() for one in of_key}) == 1

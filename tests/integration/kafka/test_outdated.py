@@ -79,7 +79,9 @@ def test_verdict_is_stored_until_a_refill(
                 await wait_for(engine, {b"1": b"1", b"2": b"1"})
                 assert decodings() == {verdict}
                 await wait_until_async(lambda: ("needs a refill" in consumer.notice) == is_affected)
-                assert [one.reason for one in consumer.problems()] == ["outdated"] * is_affected
+                assert [problem.reason for problem in consumer.problems()] == [
+                    "outdated"
+                ] * is_affected
                 await consumer.refill(TABLE)
                 writer.send_all(topic, 1, [(b"3", value)])
                 await wait_for(engine, {b"1": b"1", b"2": b"1", b"3": b"1"})

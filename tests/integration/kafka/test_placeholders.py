@@ -138,7 +138,7 @@ def test_rows_come_from_the_table_or_from_the_same_request(size):
             some = messages[first : first + 70]
             for part in decoder.parts("t", some, previous):
                 assert part.end is None
-                table.update({one.key(): one.value() for one in part.messages})
+                table.update({message.key(): message.value() for message in part.messages})
     finally:
         decoder.close()
     assert {key: row for key, row in table.items() if row} == expected

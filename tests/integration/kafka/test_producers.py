@@ -54,7 +54,7 @@ def apicurio(producers, tmp_path_factory):
 @pytest.fixture(scope="module")
 def cases(producers):
     logical_types = producers.logical_types()
-    names = {one["name"] for one in logical_types}
+    names = {kind["name"] for kind in logical_types}
     assert {
         connect_rows.DECIMAL,
         connect_rows.VARIABLE_DECIMAL,
@@ -168,7 +168,7 @@ def test_avro_library(producers, registry):
         generator, schemas, references = AvroGenerator(chance), [], []
         for number in range(chance.randrange(3)):
             kinds = [generator.record() for _ in range(chance.randint(1, 2))]
-            schemas.append(kinds[0].schema if len(kinds) == 1 else [one.schema for one in kinds])
+            schemas.append(kinds[0].schema if len(kinds) == 1 else [kind.schema for kind in kinds])
             subject = f"{seed}/{number}"
             framed(registry, subject, json.dumps(schemas[-1]), references=references)
             references = [{"name": kinds[0].label, "subject": subject, "version": 1}]
@@ -206,5 +206,5 @@ def test_protobuf_library(producers, registry):
         for kind in (messages[0], messages[-1], chance.choice(messages)):
             written, row = kind.value()
             numbers = [0] if kind.indexes == (0,) else [len(kind.indexes), *kind.indexes]
-            indexes = b"".join(producers.avro(["int"], one) for one in numbers)
+            indexes = b"".join(producers.avro(["int"], number) for number in numbers)
             check(head + indexes + producers.protobuf(generator.files, kind.indexes, written), row)

@@ -225,16 +225,18 @@ def test_variant_becomes_json_in_all_formats(registry):
     variant = parse_json(json.dumps(content))
     parts = {"metadata": variant.metadata, "value": variant.value}
     schema = avro_record("Variant", metadata="bytes", value="bytes") | {"logicalType": "variant"}
-    data = avro(registry, schema) + b"".join(bytes([2 * len(one)]) + one for one in parts.values())
+    data = avro(registry, schema) + b"".join(
+        bytes([2 * len(part)]) + part for part in parts.values()
+    )
     assert stored(decoding(settings("avro"), registry.url)(data)) == content
     head = protobuf(registry, file_with("confluent.type.Variant", "confluent/type/variant.proto"))
     data = b"".join(
-        bytes([tag, len(one)]) + one for tag, one in zip(b"\n\x12", parts.values(), strict=True)
+        bytes([tag, len(part)]) + part for tag, part in zip(b"\n\x12", parts.values(), strict=True)
     )
     assert stored(decoding(settings("protobuf"), registry.url)(head + field_a(data))) == {
         "a": content
     }
-    payload = {name: b64encode(one).decode() for name, one in parts.items()}
+    payload = {name: b64encode(part).decode() for name, part in parts.items()}
     wrapper = {"schema": {"type": "struct", "name": f"{CONNECT}Variant"}, "payload": payload}
     assert stored(decoding(settings())(wrapper)) == content
 

@@ -32,7 +32,7 @@ def hold_back(engine: Engine) -> asyncio.Event:
 
 def applied(engine: Engine) -> dict[int, int]:
     """Return how many records were applied, by partition."""
-    return {one.partition: one.applied for one in engine.positions(TABLE)}
+    return {position.partition: position.applied for position in engine.positions(TABLE)}
 
 
 async def share_and_be_late(nodes: Neighbours, address: str) -> None:

@@ -435,9 +435,9 @@ def test_consumed_records_are_encoded():
         nonlocal skips
         polled = encode(consumer.consume(500, 0.2), cursors_of(*assignment), 100_000)
         skips += len(polled.skips)
-        for one in polled.events:
-            assert one.error().code() == KafkaError._PARTITION_EOF, one.error()
-            ended.add(one.partition())
+        for other in polled.events:
+            assert other.error().code() == KafkaError._PARTITION_EOF, other.error()
+            ended.add(other.partition())
         for batch in polled.batches:
             assert len(batch.command) <= 100_000
             for part in command_of(batch).sequence:

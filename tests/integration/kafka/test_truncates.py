@@ -47,9 +47,10 @@ def written(registry, form, source, operation):
 def message(fields):
     """Encode strings and messages of up to 127 bytes."""
     parts = [
-        one and (one.encode() if isinstance(one, str) else message(one)) for one in fields.values()
+        field and (field.encode() if isinstance(field, str) else message(field))
+        for field in fields.values()
     ]
-    return b"".join(bytes([8 * n + 2, len(one)]) + one for n, one in enumerate(parts, 1) if one)
+    return b"".join(bytes([8 * n + 2, len(part)]) + part for n, part in enumerate(parts, 1) if part)
 
 
 @pytest.mark.parametrize("connector", SOURCES)

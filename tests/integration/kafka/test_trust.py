@@ -85,7 +85,9 @@ def test_ca_file_and_ca_text_are_both_trusted(root: Issued) -> None:
 def test_only_one_module_creates_clients() -> None:
     creation = re.compile(r"\b(?:Admin)?Client\(")
     modules = Path(client.__file__).parent.glob("*.py")
-    assert [one.name for one in modules if creation.search(one.read_text())] == ["client.py"]
+    assert [module.name for module in modules if creation.search(module.read_text())] == [
+        "client.py"
+    ]
 
 
 def test_intermediate_ca_admits_exactly_its_registries(root: Issued) -> None:

@@ -50,7 +50,11 @@ class Case:
 
     @property
     def readers(self) -> list[type[Reader]]:
-        return [one for one in READERS if not any(trait in self.traits for trait in one.left_out)]
+        return [
+            reader
+            for reader in READERS
+            if not any(trait in self.traits for trait in reader.left_out)
+        ]
 
 
 def places_of(operation: Operation) -> list[Place]:

@@ -42,8 +42,8 @@ class Gate:
         """Break all connections, and make new ones wait."""
         with self._changed:
             self.hold()
-            for one in self._sockets:
-                disconnect(one)
+            for sock in self._sockets:
+                disconnect(sock)
 
     def open(self) -> None:
         """Resume forwarding, starting with the responses that were held back."""

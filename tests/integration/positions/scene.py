@@ -185,7 +185,7 @@ class Scene:
             with suppress(NotFound, Unavailable, FailedPrecondition):  # as during a copy
                 if self.contents.has_last_change(client.table(TABLE)):
                     return True
-                if any(one.has_diverged for one in client.replication().tables):
+                if any(table.has_diverged for table in client.replication().tables):
                     assert Trait.LOSES_WRITES in self.traits, f"diverged:\n{node.stderr}"
                     client.rewind(TABLE)
             return False

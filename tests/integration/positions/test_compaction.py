@@ -45,8 +45,11 @@ def nodes(
     """A leader cluster, and a follower that may only read."""
     with etcd_site(tmp_path_factory.mktemp("nodes"), certificate) as site:
         subjects = {
-            name: {"token-sha256": sha256(name.encode()).hexdigest(), "grants": [{"rights": one}]}
-            for name, one in PERMISSIONS.items()
+            name: {
+                "token-sha256": sha256(name.encode()).hexdigest(),
+                "grants": [{"rights": permission}],
+            }
+            for name, permission in PERMISSIONS.items()
         }
         (path := site.directory / "acl.json").write_text(json.dumps(subjects))
         leader = site.started("leader", acl := f"--api.access-filename={path}")
@@ -168,7 +171,9 @@ def test_readers_that_lack_no_dropped_change_continue(
     site: EtcdSite, nodes: list[Daemon], table: Table
 ) -> None:
     fields: dict[str, Any] = {"metadata": READER, "table": table.name}
-    running = [stream(site, one, wait_s, **fields) for one in nodes for wait_s in (None, TIMEOUT_S)]
+    running = [
+        stream(site, node, wait_s, **fields) for node in nodes for wait_s in (None, TIMEOUT_S)
+    ]
     first, *_ = map(next, running)
     table.put("other", "1")
     calls = readers_of_log(site, nodes[0], table.name)
@@ -214,7 +219,9 @@ def test_etcd_api_hides_compacted_values(site: EtcdSite) -> None:
             assert late.receive().compact_revision == revision + 1
         with watching(client, key=b"password", start_revision=revision + 1, prev_kv=True) as last:
             client.put(key=b"password", value=LAST)
-            assert [(one.prev_kv.value, one.kv.value) for one in next_events(last)] == [(b"", LAST)]
+            assert [(event.prev_kv.value, event.kv.value) for event in next_events(last)] == [
+                (b"", LAST)
+            ]
         assert changes(next_events(running)) == [(b"password", LAST)]
 
 

@@ -204,7 +204,7 @@ def test_followers_deliver_etcd_events_and_keep_leases(site: EtcdSite, chain: li
             swap(table)
             leader.lease_revoke(ID=revoked)
             after = grant(leader, b"out/after")
-        keys = [one.kv.key for one in next_events(events, 3)]
+        keys = [event.kv.key for event in next_events(events, 3)]
         assert keys == [b"out/before", b"out/leased", b"out/after"]
     assert state_of(last) == state_of(leader)
     for lease in kept, before, after:
@@ -264,7 +264,9 @@ def test_etcd_watches_and_ranges_cross_swap(
         revision = swap(table)
         assert ended.receive().compact_revision == revision
         client.put(key=b"out/key", value=b"2")
-        assert [(one.prev_kv.value, one.kv.value) for one in next_events(other)] == [(b"1", b"2")]
+        assert [(event.prev_kv.value, event.kv.value) for event in next_events(other)] == [
+            (b"1", b"2")
+        ]
     assert get(client, b"out/key", revision=before).value == b"1"
     with watching(client, **OUTSIDE, start_revision=before) as late:
         assert changes(next_events(late, 2)) == [(b"out/key", b"1"), (b"out/key", b"2")]

@@ -59,7 +59,7 @@ def test_close_cancels_a_call_that_is_connecting(node: Daemon, table: Table, cal
         nodes = client._nodes
         if compiled.is_used:
             return any(one.name == "regatta-connect" for one in set(threading.enumerate()) - known)
-        return any(one.connection for one in nodes._nodes + nodes._listening)
+        return any(node.connection for node in nodes._nodes + nodes._listening)
 
     client, known = Client(**options(node)), set(threading.enumerate())
     with ThreadPoolExecutor() as pool, stopped(node):

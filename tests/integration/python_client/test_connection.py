@@ -30,8 +30,8 @@ class Proxy:
         self._forgotten = len(self._sockets)
 
     def close(self) -> None:
-        for one in self._sockets:
-            one.close()
+        for sock in self._sockets:
+            sock.close()
 
     def _accept(self) -> None:
         while True:

@@ -153,17 +153,17 @@ def test_history_lists_changes(table: Table, monkeypatch: pytest.MonkeyPatch) ->
     good = spoil(table)
     changes = list(table.history())
     assert len(changes) == 7
-    assert [(one.revision - good, one.kind, *values(one)) for one in changes[2:5]] == [
+    assert [(change.revision - good, change.kind, *values(change)) for change in changes[2:5]] == [
         (2, "delete", b"ab", b"value of ab", None),
         (1, "put", b"a", b"value of a", b"bad"),
         (0, "put", b"b", None, b"value of b"),
     ]
-    assert all(one.time_ms > 0 for one in changes)
+    assert all(other.time_ms > 0 for other in changes)
     assert list(table.history(limit=3)) == changes[:3]
     assert list(table.history(since=0)) == changes
     assert list(table.history(since=good, until=good + 2)) == changes[2:4]
     assert list(table.history(start="c")) == changes[:2]
-    assert [one.key for one in table.history(prefix="a")] == [b"ab", b"a", b"ab", b"a"]
+    assert [change.key for change in table.history(prefix="a")] == [b"ab", b"a", b"ab", b"a"]
     assert values(next(table.history("a", keys_only=True))) == (b"a", b"", b"")
     table.delete_range(everything=True)
     assert values(next(table.history("a"))) == (b"a", b"bad", None)
@@ -177,7 +177,7 @@ def test_history_since_compacted_revision_fails(table: Table) -> None:
     assert caught.value.oldest_revision == oldest
     for since in None, oldest, datetime(2001, 1, 1, tzinfo=UTC):
         changes = table.history(since=since)
-        assert [one.key for one in changes] == [b"c", b"d", b"ab"]
+        assert [change.key for change in changes] == [b"c", b"d", b"ab"]
         earlier, later = changes.status(), table.history_status()
         assert 0 < later.used_bytes <= earlier.used_bytes  # the trimmer runs in the background
         assert earlier._replace(used_bytes=later.used_bytes) == later
@@ -208,16 +208,18 @@ def test_added_ttl_is_listed_and_undone(table: Table) -> None:
 
 def test_diff_lists_differences(table: Table) -> None:
     good, now = spoil(table), Snapshot()
-    assert [values(one) for one in table.diff(good, now)] == [
+    assert [values(difference) for difference in table.diff(good, now)] == [
         (b"a", b"value of a", b"bad"),
         (b"ab", b"value of ab", None),
         (b"c", None, b"new"),
         (b"d", None, b"new"),
     ]
     assert now.revision == table.revision
-    assert [one.key for one in table.diff(good, good + 1)] == [b"a"]
-    assert [one.key for one in table.diff(good, prefix="a")] == [b"a", b"ab"]
-    assert [values(one) for one in table.diff(good, key="c", keys_only=True)] == [(b"c", None, b"")]
+    assert [difference.key for difference in table.diff(good, good + 1)] == [b"a"]
+    assert [difference.key for difference in table.diff(good, prefix="a")] == [b"a", b"ab"]
+    assert [values(difference) for difference in table.diff(good, key="c", keys_only=True)] == [
+        (b"c", None, b"")
+    ]
 
 
 @pytest.mark.long
@@ -347,7 +349,7 @@ def test_watch_has_previous_values(table: Table) -> None:
     with table.watch(since=good, previous=True) as watch, table.watch(since=good) as plain:
         changes = [next(watch) for _ in range(3)]
         others = [next(plain) for _ in range(3)]
-    assert [one.previous and one.previous.value for one in changes] == [
+    assert [change.previous and change.previous.value for change in changes] == [
         *(b"value of a", b"value of ab", None)
     ]
     assert changes == others
@@ -363,8 +365,8 @@ def test_watch_lists_every_key_of_large_delete(table: Table) -> None:
     with table.watch(every_key=True, previous=True) as watch:
         table.delete_range(prefix="n/")
         changes = [next(watch) for _ in range(20_000)]
-    assert [one.key for one in changes] == [b"n/%05d" % number for number in range(20_000)]
-    assert {(one.value, one.range_end, one.previous.value) for one in changes} == {
+    assert [change.key for change in changes] == [b"n/%05d" % number for number in range(20_000)]
+    assert {(other.value, other.range_end, other.previous.value) for other in changes} == {
         (None, None, b"old")
     }
 
@@ -386,7 +388,7 @@ def test_retention_is_set_and_reported(db: Client, table: Table) -> None:
     good = spoil(table)
     assert table.compact(good + 1) == table.history_status().oldest_revision == good + 1
     status = db.history_status()
-    assert table.name.decode() in [one.name for one in status.tables]
+    assert table.name.decode() in [other.name for other in status.tables]
     assert status.max_bytes > status.used_bytes > 0
     with pytest.raises(NotFound):
         db.table("missing").history_status()
@@ -399,7 +401,7 @@ def test_deleted_table_comes_back(db: Client, table: Table) -> None:
     done = db.undelete_table(name)
     assert done == (table.revision, 3)
     assert dict(table.items()) == FIRST
-    assert "table-deleted" in [one.kind for one in table.history()]
+    assert "table-deleted" in [change.kind for change in table.history()]
     with pytest.raises(NotFound):
         db.undelete_table("missing")
 
@@ -411,9 +413,9 @@ def test_asyncio_client_has_history(node: Daemon, table: Table) -> None:
         async with AsyncClient(**options(node)) as db:
             same, snapshot = db.table(table.name), Snapshot(good)
             assert (await same.get("a", at=snapshot)).value == b"value of a"
-            assert {one.key: one.value async for one in same.scan(at=snapshot)} == FIRST
-            assert len([one async for one in same.history()]) == 7
-            assert len([one async for one in same.diff(snapshot)]) == 4
+            assert {pair.key: pair.value async for pair in same.scan(at=snapshot)} == FIRST
+            assert len([change async for change in same.history()]) == 7
+            assert len([difference async for difference in same.diff(snapshot)]) == 4
             async with same.watch("a", previous=True) as watch:
                 await same.rollback(snapshot)
                 assert (await anext(watch)).previous.value == b"bad"

@@ -114,7 +114,7 @@ def test_compacted_revision_is_read_at_another_node(nodes: list[Daemon]) -> None
     with client(nodes[0], nodes[0].port) as db, pytest.raises(Compacted):
         db.table("uneven").get("a", at=good)
     assert {name: read(table(), good) for name, read in READS.items()} == expected
-    assert [one.key for one in table().diff(good)] == [b"a"]
+    assert [difference.key for difference in table().diff(good)] == [b"a"]
     assert table().rollback(good).changed == 1
     table().compact(good + 1)
     with pytest.raises(Compacted) as caught:

@@ -80,7 +80,11 @@ def test_readme_documents_every_public_method_and_option() -> None:
             if name.startswith("_") and name != "__init__":
                 continue
             parameters = inspect.signature(member).parameters if inspect.isfunction(member) else {}
-            options = [one.name for one in parameters.values() if one.kind is one.KEYWORD_ONLY]
+            options = [
+                parameter.name
+                for parameter in parameters.values()
+                if parameter.kind is parameter.KEYWORD_ONLY
+            ]
             words = {name, *options} - {"__init__"}
             missing |= {f"{kind.__name__}.{name}: {word}" for word in words - named}
     assert missing == FOR_THE_CLIENT_ITSELF

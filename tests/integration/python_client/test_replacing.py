@@ -31,9 +31,9 @@ def test_watcher_gets_only_the_differences_in_one_revision(table: Table) -> None
     new = {b"a": b"value of a", b"b": b"changed", b"c": b"created"}
     with table.watch() as watch:
         done = table.replace(new)
-        update = next(one for one in watch.updates() if one.changes)
+        update = next(update for update in watch.updates() if update.changes)
     assert done[2:] == (1, 1, 1, 1, False, False)
-    assert [(one.key, one.value, one.revision) for one in update.changes] == [
+    assert [(change.key, change.value, change.revision) for change in update.changes] == [
         (b"ab", None, done.revision),
         (b"b", b"changed", done.revision),
         (b"c", b"created", done.revision),
@@ -92,7 +92,7 @@ def test_copy_changes_only_the_written_keys(table: Table) -> None:
     with table.stage(copy=True, prefix="a", unchanged_since=since) as staging:
         staging.write([Delete("ab"), Put("ac", "new", ttl_s=3600)])
         staging.commit()
-    assert [(one.key, bool(one.deadline_ms)) for one in table.scan()] == [
+    assert [(pair.key, bool(pair.deadline_ms)) for pair in table.scan()] == [
         (b"a", False),
         (b"ac", True),
         (b"b", False),

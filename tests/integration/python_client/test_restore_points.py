@@ -140,7 +140,7 @@ def test_several_tables_are_restored_to_a_time_or_not_at_all(
     other = db.table("~other")
     other.put("key", "right")
     db.backup(tmp_path, tables=names)
-    time = at(max(one["taken_ms"] for one in manifest_tables(tmp_path)))
+    time = at(max(manifest_table["taken_ms"] for manifest_table in manifest_tables(tmp_path)))
     wait_until(lambda: datetime.now(UTC) > time + timedelta(milliseconds=50), "a later time")
     for name in (*names, late):
         db.table(name).put("key", "wrong")

@@ -279,7 +279,7 @@ def workers_with(port: int, value: str, path: str = "/") -> set[int]:
 
     def are_two() -> bool:
         responses = threads.map(ask, [port] * 8, [path] * 8)
-        workers.update(one["worker"] for one in responses if one.get("a") == value)
+        workers.update(response["worker"] for response in responses if response.get("a") == value)
         return len(workers) >= 2
 
     with ThreadPoolExecutor(8) as threads:

@@ -70,8 +70,8 @@ def spans(
     provider.add_span_processor(SimpleSpanProcessor(exporter))
     monkeypatch.setattr(trace, "_TRACER_PROVIDER", provider)
     instrumentors = GrpcInstrumentorClient(), GrpcAioInstrumentorClient()
-    for one in instrumentors:
-        one.instrument()
+    for instrumentor in instrumentors:
+        instrumentor.instrument()
     yield exporter
     for one in instrumentors:
         one.uninstrument()
@@ -94,7 +94,7 @@ def count_of(spans: InMemorySpanExporter, name: str) -> int:
 
 def has_no_streams() -> bool:
     gc.collect()
-    return not any(type(one).__name__ == "_CallState" for one in gc.get_objects())
+    return not any(type(get_object).__name__ == "_CallState" for get_object in gc.get_objects())
 
 
 def test_streams_work_and_are_traced(db: Client, table: Table, spans, tmp_path: Path) -> None:
@@ -228,7 +228,7 @@ def test_close_fails_calls_in_flight(node: Daemon, large: Table, spans) -> None:
             calls[-1].cancel()
             await client.close()
             errors = await asyncio.gather(*calls, return_exceptions=True)
-        assert [type(one) for one in errors] == [Cancelled] * 3 + [asyncio.CancelledError]
+        assert [type(error) for error in errors] == [Cancelled] * 3 + [asyncio.CancelledError]
 
     spans.clear()
     asyncio.run(scenario())

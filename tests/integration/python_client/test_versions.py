@@ -47,8 +47,8 @@ def old(certificate: Certificate) -> Iterator[OldNode]:
 
 def client(certificate: Certificate, *nodes: OldNode | Daemon, token: str | None = None) -> Client:
     addresses = [
-        one.address if isinstance(one, OldNode) else f"https://127.0.0.1:{one.port}"
-        for one in nodes
+        node.address if isinstance(node, OldNode) else f"https://127.0.0.1:{node.port}"
+        for node in nodes
     ]
     return Client(addresses, ca=certificate.certificate_path, token=token, timeout_s=TIMEOUT_S)
 

@@ -56,7 +56,7 @@ class Site:
 
     def following(self, *leaders: Daemon) -> tuple[str, str]:
         """Return the flags of a node that follows one of *leaders*."""
-        addresses = ",".join(f"localhost:{one.port}" for one in leaders)
+        addresses = ",".join(f"localhost:{leader.port}" for leader in leaders)
         return (
             f"--replication.leader-address={addresses}",
             f"--replication.ca-filename={self.certificate.certificate_path}",
@@ -189,7 +189,7 @@ def state_of(follower: Client, name: str) -> str | None:
     """Return what a table is waiting for, or None if the follower cluster does not list it."""
     with suppress(NoConnection):  # the node may have just restarted
         tables = follower.replication().tables
-        return next((one.waits_for for one in tables if one.name == name), None)
+        return next((table.waits_for for table in tables if table.name == name), None)
     return "node unreachable"
 
 
@@ -235,7 +235,9 @@ def problem_of(follower: Client) -> str:
 def is_current_since(follower: Client, table: str, since_s: float) -> bool:
     """Return whether the reported lag of a table began after *since_s*, a monotonic time."""
     elapsed_s = time.monotonic() - since_s
-    return any(one.name == table and one.lag_s < elapsed_s for one in follower.replication().tables)
+    return any(
+        other.name == table and other.lag_s < elapsed_s for other in follower.replication().tables
+    )
 
 
 def swap(table: Table, prefix: str = "in/") -> int:

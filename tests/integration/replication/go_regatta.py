@@ -54,7 +54,7 @@ def odd_transaction(draw: random.Random, written: list[bytes] = ODD_KEYS) -> Com
 def selected(pairs: Pairs, key: bytes, range_end: bytes) -> list[bytes]:
     if not range_end:
         return [key] * (key in pairs)
-    return [one for one in pairs if key <= one and (one < range_end or range_end == b"\0")]
+    return [pair for pair in pairs if key <= pair and (pair < range_end or range_end == b"\0")]
 
 
 def holds(pairs: Pairs, compare: Compare) -> bool:
@@ -62,7 +62,7 @@ def holds(pairs: Pairs, compare: Compare) -> bool:
     is_known = compare.target == Compare.VALUE and 0 <= compare.result < len(RELATIONS)
     if not (is_known and compare.HasField("value")):
         return bool(values)
-    return bool(values) and all(RELATIONS[compare.result](one, compare.value) for one in values)
+    return bool(values) and all(RELATIONS[compare.result](value, compare.value) for value in values)
 
 
 def apply(pairs: Pairs, command: Command) -> None:
@@ -138,7 +138,7 @@ class GoRegattaLeader:
     def _compare(self, request, _):
         assert not [*request.success, *request.failure]
         with self.lock:
-            succeeded = all(holds(self.pairs, one) for one in request.compare)
+            succeeded = all(holds(self.pairs, comparison) for comparison in request.compare)
         return regatta_pb2.TxnResponse(succeeded=succeeded)
 
     def _list(self, *_):
@@ -165,7 +165,9 @@ class GoRegattaLeader:
             yield pb.ReplicateResponse(error_response={"error": error})
             return
         while entries := self._fitting(log[first : min(first + 700, applied + 1)]):
-            commands = [{"leader_index": i, "command": one} for i, one in enumerate(entries, first)]
+            commands = [
+                {"leader_index": i, "command": entry} for i, entry in enumerate(entries, first)
+            ]
             yield pb.ReplicateResponse(
                 commands_response={"commands": commands}, leader_index=applied
             )
@@ -174,7 +176,7 @@ class GoRegattaLeader:
 
     def _fitting(self, entries: list[Command]) -> list[Command]:
         """Return as many leading entries as fit into one response."""
-        sizes = accumulate(one.ByteSize() for one in entries)
+        sizes = accumulate(entry.ByteSize() for entry in entries)
         count = sum(size < self.response_bytes_max for size in sizes)
         return entries[: count if self.has_log_cache else max(count, 1)]
 

@@ -84,7 +84,7 @@ def at_edge(
 
 
 def lag_of(client: Client, name: str) -> float:
-    return next(one.lag_s for one in client.replication().tables if one.name == name)
+    return next(table.lag_s for table in client.replication().tables if table.name == name)
 
 
 def since(time_s: float) -> float:
@@ -94,7 +94,7 @@ def since(time_s: float) -> float:
 def progress_of(table: Table) -> Update:
     """Return the first progress report that has a lag."""
     with table.watch(progress_s=0.1) as watch:
-        return next(one for one in watch.updates() if one.lag_s is not None)
+        return next(update for update in watch.updates() if update.lag_s is not None)
 
 
 def follower_of_new_hub(site: Site, *flags: str) -> tuple[Daemon, Daemon]:

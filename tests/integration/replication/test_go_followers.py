@@ -34,10 +34,11 @@ def test_every_write_arrives_as_puts_and_deletes_even_via_follower_cluster(site:
         wait_until(lambda count=count: count < 600 or "ends" not in table, "the key to expire")
         expected = {pair.key: pair.value for pair in wait_until_equal(there, here, "table")}
         assert all(
-            one.follow().items() - expected.items() <= {(b"ends", b"soon")} for one in followers
+            follower.follow().items() - expected.items() <= {(b"ends", b"soon")}
+            for follower in followers
         )
-    assert [one.pairs for one in followers] == [expected] * 2
-    assert [one.snapshot_count for one in followers] == [0, 1]
+    assert [other.pairs for other in followers] == [expected] * 2
+    assert [follower.snapshot_count for follower in followers] == [0, 1]
 
 
 def test_snapshot_loses_no_key_and_concurrent_changes_follow(site: Site) -> None:

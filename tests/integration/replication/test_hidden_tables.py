@@ -53,7 +53,7 @@ def test_name_stays_local_until_a_new_table_appears(site):
     for name in "new", "own":
         there.table(name).put("key", "1")
         there.tables.delete(name)
-    hub.flags = tuple(one for one in hub.flags if "local-tables" not in one)
+    hub.flags = tuple(flag for flag in hub.flags if "local-tables" not in flag)
     hub.restart()
     with there.table("own").stage() as cancelled:
         cancelled.put_many({"staged": "1"})

@@ -16,7 +16,10 @@ NAME = "orders"
 
 
 def changes(table: Table, since: int) -> list[tuple[int, int, str, bytes]]:
-    return [(one.revision, one.time_ms, one.author, one.key) for one in table.history(since=since)]
+    return [
+        (change.revision, change.time_ms, change.author, change.key)
+        for change in table.history(since=since)
+    ]
 
 
 def test_forwarded_write_names_subject_and_follower(site: Site) -> None:
@@ -176,7 +179,7 @@ def test_every_level_reads_both_sides_of_a_swap(site: Site, operation: str) -> N
         points = old, swap.revision - 1, before, swap.revision, after
         assert [table.get("tea", at=at).value for at in points] == [b"old"] * 3 + [b"new"] * 2
         assert len(list(table.diff(before, after, keys_only=True))) == len(large) + 1
-        assert [one[:2] for one in table.history(since=before, until=after)] == [swap[:2]]
+        assert [change[:2] for change in table.history(since=before, until=after)] == [swap[:2]]
 
 
 def test_follower_refuses_only_what_it_has_skipped(site: Site) -> None:

@@ -53,7 +53,11 @@ def writing(client: Client) -> Iterator[None]:
 def chunks_sent(core: Daemon) -> float:
     """Return how many chunks of initial copies a node has sent."""
     line = 'grpc_server_msg_sent_total{grpc_method="Copy"'
-    found = [one for one in fetch(core, "/metrics").text.splitlines() if one.startswith(line)]
+    found = [
+        splitline
+        for splitline in fetch(core, "/metrics").text.splitlines()
+        if splitline.startswith(line)
+    ]
     return float(found[0].split()[-1])
 
 

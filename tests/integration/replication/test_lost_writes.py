@@ -55,7 +55,7 @@ class Loss:
     def check_rewind(self):
         for name in NAMES:
             wait_for_state(self.here, name, "changes that the leader has lost")
-        saved = {(one["table"], one["key"]) for one in rewind(self.us)}
+        saved = {(table["table"], table["key"]) for table in rewind(self.us)}
         assert {(name, "lost") for name in NAMES} <= saved
         for name in "survived", "recreated":
             assert b"lost" not in [one.key for one in wait_until_equal(self.there, self.here, name)]
@@ -152,5 +152,5 @@ def test_transaction_that_protobuf_rejects_is_rewound(site, name):
     hub.start()
     wait_for_state(there := site.client(hub), "table", "which has it up to revision")
     wait_until(lambda: not problem_of(there), "the connection")
-    assert [one["key"] for one in rewind(hub)] == ["odd"]
+    assert [table["key"] for table in rewind(hub)] == ["odd"]
     assert [pair.value for pair in wait_until_equal(here, there, "table")] == [b"new"]

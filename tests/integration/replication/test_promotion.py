@@ -234,7 +234,7 @@ def test_all_nodes_of_promoted_cluster_accept_writes_and_expire_keys(site: Site)
     there.table("table").put("key", "1")
     ca = nodes[0].certificate.certificate_path
     with running(nodes):
-        clients = [Client(f"localhost:{one.port}", ca=ca, timeout_s=TIMEOUT_S) for one in nodes]
+        clients = [Client(f"localhost:{node.port}", ca=ca, timeout_s=TIMEOUT_S) for node in nodes]
         for client in map(site.stack.enter_context, clients):
             wait_until_equal(there, client, "table")
         clients[0].table("table").put("ends", "1", ttl_s=2)

@@ -109,8 +109,8 @@ def test_few_differences_reach_a_follower_without_a_copy(site: Site) -> None:
     table = here.table(NAME)
     with table.watch() as watch:  # a copy would end it
         done = table.replace(edition(59_990, b"2", 1000))
-        changes = next(one for one in watch.updates() if one.changes).changes
-    assert (len(changes), {one.revision for one in changes}) == (70, {done.revision})
+        changes = next(update for update in watch.updates() if update.changes).changes
+    assert (len(changes), {change.revision for change in changes}) == (70, {done.revision})
     wait_until_equal(there, here, NAME)
 
 
@@ -123,7 +123,7 @@ def test_follower_has_a_forwarded_swap_when_it_returns(site: Site) -> None:
 
 
 def has_quota(client: Client, max_keys: int) -> bool:
-    return [one.max_keys for one in client.tables.quotas()] == [max_keys]
+    return [quota.max_keys for quota in client.tables.quotas()] == [max_keys]
 
 
 def test_quota_applies_at_a_follower_and_after_a_switchover(site: Site) -> None:

@@ -40,9 +40,9 @@ def test_backup_at_follower_has_the_leaders_revisions_and_times(site: Site) -> N
     markers = list(markers_in(followed / "table.changes"))
     # Only the leader's backup has the deletes that found no key.
     expected_markers = [one[1:] for one in markers_in(directory / "table.changes")]
-    assert {one[1:] for one in markers} <= set(expected_markers)
+    assert {marker[1:] for marker in markers} <= set(expected_markers)
     assert markers[0][1:] == expected_markers[0]  # the renewal
-    assert all(one.written_ms for one in markers)
+    assert all(marker.written_ms for marker in markers)
     for revision, expected in states.items():
         there.restore(followed, to=revision, as_name="copy")
         assert dict(there.table("copy").items()) == expected

@@ -62,7 +62,9 @@ class Split:
 
 
 def summary(records):
-    return [(one["event"], one["key"], (one["after"] or {}).get("value")) for one in records]
+    return [
+        (record["event"], record["key"], (record["after"] or {}).get("value")) for record in records
+    ]
 
 
 @pytest.mark.parametrize("has_history", [True, False])
@@ -95,7 +97,7 @@ def test_old_leader_and_follower_that_was_ahead_are_rewound_while_reads_continue
             assert summary(rewind(split.edge)) == expected
         finally:
             done.set()
-    assert all(one.result() <= {b"lost too", b"old"} for one in readers)
+    assert all(reader.result() <= {b"lost too", b"old"} for reader in readers)
     for client in split.there, split.below:
         assert len(wait_until_equal(split.here, client, "table")) == 3
     assert ("rewound table" in split.hub.stderr) == has_history
@@ -114,7 +116,7 @@ def test_rewind_keeps_ttls_and_handles_tables_without_shared_history(site):
     compact_beyond(split.table, split.shared)
     split.promote()
     records = rewind(split.hub)
-    saved = [(one["table"], one["event"]) for one in records if one["table"] != "ttls"]
+    saved = [(record["table"], record["event"]) for record in records if record["table"] != "ttls"]
     assert saved == [("later", "present")] + [("table", "present")] * 32
     for name in "table", "ttls":
         wait_until_equal(split.here, split.there, name)
@@ -137,7 +139,7 @@ def test_follower_keeps_tables_that_were_created_after_the_last_shared_write(sit
     split.here.table("both").put("other", "1")
     for name in "both", "new", "table":
         wait_for_state(split.below, name, "run `regatta replication rewind`")
-    saved = [(one["table"], one["key"]) for one in rewind(split.edge)]
+    saved = [(table["table"], table["key"]) for table in rewind(split.edge)]
     assert saved == [("both", "lost"), ("new", "lost"), ("table", "lost")]
     for name in "both", "table":
         wait_until_equal(split.here, split.below, name)
@@ -170,7 +172,7 @@ def test_one_of_two_promoted_clusters_is_rewound_to_the_other(site, winner):
         assert next(watch).key == b"won"
     wait_for_state(clients[loser], "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(clients[loser]), "the connection to the new leader")
-    saved = [one["key"] for one in rewind(nodes[loser])]
+    saved = [table["key"] for table in rewind(nodes[loser])]
     assert saved == (["eu"] if loser == "eu" else ["only at edge", "edge"])
     clients[loser].table("table").put("last", "1")
     wait_until_equal(clients[winner], clients[loser], "table")
@@ -206,7 +208,7 @@ def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, mo
     before, found = content(split.there, "table"), split.there.divergence()
 
     def described():
-        return [(one.is_missing, one.lost_options) for one in split.there.divergence()]
+        return [(table.is_missing, table.lost_options) for table in split.there.divergence()]
 
     def confirm(_question):
         if change == "deletion":
@@ -229,7 +231,7 @@ def test_nothing_is_rewound_if_the_leader_lacks_more_after_the_question(site, mo
 @pytest.mark.parametrize("permissions", [["read"], ["read", "failover"]])
 def test_only_failover_permission_stops_the_writes_of_an_old_leader(site, permissions):
     subjects = {
-        "eu": files.subject([{"rights": one} for one in permissions], "eu"),
+        "eu": files.subject([{"rights": permission} for permission in permissions], "eu"),
         "operator": files.subject(files.GRANTS["operator"], "operator"),
     }
     acl = f"--api.access-filename={files.write(site.directory / 'acl.yaml', subjects)}"
@@ -271,7 +273,7 @@ def test_swap_after_a_promotion_keeps_the_shared_history(site, retention_s):
     wait_until_equal(split.here, split.below, "table")
     wait_for_state(split.there, "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(split.there), "the connection to the new leader")
-    writes = [one for one in rewind(split.hub) if one["key"]]
+    writes = [table for table in rewind(split.hub) if table["key"]]
     assert summary(writes) == [("deleted", "deleted", None)]
     wait_until_equal(split.here, split.there, "table")
 
@@ -290,7 +292,7 @@ def test_old_leader_that_returns_late_saves_only_its_lost_writes(site):
     split.hub.start()
     wait_for_state(split.there, "table", "run `regatta replication rewind`")
     wait_until(lambda: not problem_of(split.there), "the connection to the new leader")
-    writes = [one for one in rewind(split.hub) if one["key"]]
+    writes = [table for table in rewind(split.hub) if table["key"]]
     assert summary(writes) == [("deleted", "deleted", None)]
     wait_until_equal(split.here, split.there, "table")
 
@@ -310,14 +312,14 @@ def test_lost_writes_below_a_rewound_relay_never_count_as_current(site, tmp_path
         there.table(name).put("key", "lost")
         wait_until_equal(there, below, name)
     put_back(hub, tmp_path / "copy")
-    wait_until(lambda: all(one.has_diverged for one in here.replication().tables), "the relay")
+    wait_until(lambda: all(table.has_diverged for table in here.replication().tables), "the relay")
     rewound_s = time.monotonic()
     for name in names:
         here.rewind(name)
 
     def has_noticed():
         since_s, tables = time.monotonic() - rewound_s, below.replication().tables
-        assert all(one.has_diverged or one.lag_s >= since_s for one in tables), tables
-        return all(one.has_diverged for one in tables)
+        assert all(other.has_diverged or other.lag_s >= since_s for other in tables), tables
+        return all(table.has_diverged for table in tables)
 
     wait_until(has_noticed, "the edge")

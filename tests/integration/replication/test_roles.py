@@ -58,7 +58,7 @@ def test_late_report_counts_as_lag_during_a_hand_over(site):
         with hub.channel() as channel:
             channel.unary_unary(f"{SERVICE}/Report")(report.SerializeToString(), TIMEOUT_S)
         followers = site.client(hub).replication().followers
-        return next(one.lag_s for one in followers if one.name == "late")
+        return next(follower.lag_s for follower in followers if follower.name == "late")
 
     links = SlowLinks(site)
     site.start(hub := links.hub, links.eu)

@@ -27,7 +27,9 @@ def test_follower_stores_only_selected_tables_and_forwards_other_writes(site):
             client.table("orders").get("key")
     assert there.table("orders")["key"] == b"2"
     wait_until(
-        lambda: [one.is_partial for one in there.replication().followers] == [True, False],
+        lambda: (
+            [follower.is_partial for follower in there.replication().followers] == [True, False]
+        ),
         "reports",
     )
 
@@ -51,11 +53,11 @@ def test_leader_sends_nothing_about_other_tables(site):
         )
         there.table("other").put("key", "1")
         responses, names = follow(FollowRequest(cluster=b"c" * 16, tables=[b"p*s"])), []
-        names += [one.name for one in next(responses).tables]
+        names += [table.name for table in next(responses).tables]
         for name in "other", "price", "prices":
             there.table(name).put("key", "2")
         while not names:
-            names += [one.name for one in next(responses).tables]
+            names += [other.name for other in next(responses).tables]
         assert names == [b"prices"]
         with pytest.raises(grpc.RpcError, match="tables: at most 256"):
             next(follow(FollowRequest(tables=[b"a"] * 257)))

@@ -44,7 +44,7 @@ def test_lag_is_never_less_than_the_age_of_a_missing_write(site):
         check(below)
     check(here)
     age_s = time.monotonic() - written_s
-    assert min(one.lag_s for one in there.replication().followers) >= age_s
+    assert min(follower.lag_s for follower in there.replication().followers) >= age_s
 
     here.release()
     wait_until_followed(below, "table")
@@ -82,7 +82,10 @@ def test_updates_from_a_replaced_leader_do_not_reduce_the_lag(site):
 
 def test_every_node_of_the_hub_shows_the_whole_tree(site):
     def tree(client):
-        return [(one.depth, one.name, one.role) for one in client.replication().followers]
+        return [
+            (follower.depth, follower.name, follower.role)
+            for follower in client.replication().followers
+        ]
 
     (site.directory / "hub").mkdir()
     hub = make_nodes(site.directory / "hub", 3, "--memberlist.cluster-name=hub")

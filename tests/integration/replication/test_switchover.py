@@ -56,7 +56,9 @@ def test_writes_move_around_the_tree_without_loss_failure_or_copy(site):
         wait_until_followed(client, "table")
     copies, done = copy_count(*nodes), threading.Event()
     with ThreadPoolExecutor() as pool, clients[2].table("table").watch(since=first) as watch:
-        writers = [pool.submit(write_until, done, one, f"{at}") for at, one in enumerate(clients)]
+        writers = [
+            pool.submit(write_until, done, client, f"{at}") for at, client in enumerate(clients)
+        ]
         try:
             leader = 0
             for successor in 1, 0, 3, 2, 1, 0, 1, 0:
@@ -67,7 +69,7 @@ def test_writes_move_around_the_tree_without_loss_failure_or_copy(site):
                 leader = successor
         finally:
             done.set()
-        written = {key: revision for one in writers for key, revision in one.result().items()}
+        written = {key: revision for writer in writers for key, revision in writer.result().items()}
         watched = {change.key: change.revision for change in islice(watch, len(written) + 8)}
     assert written.items() <= watched.items()
     assert len(set(written.values())) == len(written)
@@ -155,7 +157,7 @@ def test_kafka_topic_moves_with_restarts_before_and_after_a_switchover(site):
         leader.restart()
         broker.produce("orders", [(b"%d" % turn, b"1"), (b"turn", b"%d" % turn)])
         here = site.client(successor)
-        expected = {b"%d" % one: b"1" for one in range(turn + 1)} | {b"turn": b"%d" % turn}
+        expected = {b"%d" % number: b"1" for number in range(turn + 1)} | {b"turn": b"%d" % turn}
         wait_until(
             lambda here=here, expected=expected: (
                 {pair.key: pair.value for pair in content(here, "orders") or ()} == expected
@@ -227,14 +229,16 @@ def test_clusters_of_three_nodes_switch_over_under_load(site):
         clients[0].table("table").put("first", "1")
         for client in clients[3:]:
             wait_until_followed(client, "table")
-        writers = [pool.submit(write_until, done, one, f"{at}") for at, one in enumerate(clients)]
+        writers = [
+            pool.submit(write_until, done, client, f"{at}") for at, client in enumerate(clients)
+        ]
         try:
             for successor in 3, 1, 5, 2, 4, 0:
                 wait_until_followed(clients[successor], "table")
                 assert clients[successor].switchover().table_count == 1
         finally:
             done.set()
-        written = {key: revision for one in writers for key, revision in one.result().items()}
+        written = {key: revision for writer in writers for key, revision in writer.result().items()}
         for client in clients[1:]:
             pairs = wait_until_equal(site.client(hub[0], linearizable=True), client, "table")
         assert written.items() <= {pair.key: pair.mod_revision for pair in pairs}.items()
@@ -308,7 +312,9 @@ def test_leader_needs_its_replication_files_only_for_a_switchover(site):
 
 def test_switchover_needs_permissions_in_both_clusters(site):
     def acl(name, subject, *permissions):
-        subjects = {subject: files.subject([{"rights": one} for one in permissions], subject)}
+        subjects = {
+            subject: files.subject([{"rights": permission} for permission in permissions], subject)
+        }
         subjects["operator"] = files.subject(files.GRANTS["operator"], "operator")
         return f"--api.access-filename={files.write(site.directory / f'{name}.yaml', subjects)}"
 
@@ -418,7 +424,7 @@ def test_resumed_switchover_keeps_a_table_until_its_lost_writes_are_saved(site):
     with pytest.raises(Unavailable, match=r"table lost is kept, because .* rewind.* unfinished"):
         here.switchover()
     assert content(here, "lost")
-    assert [one["table"] for one in rewind(eu)] == ["lost"]
+    assert [table["table"] for table in rewind(eu)] == ["lost"]
     here.switchover()
     here.table("table").put("key", "2")
     wait_until_equal(here, site.client(hub), "table")

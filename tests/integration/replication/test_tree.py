@@ -90,7 +90,10 @@ def test_min_revision_from_core_works_on_edge(tree: Tree, name: str) -> None:
 def changes_of(table: Table, since: object, count: int) -> list[tuple[object, ...]]:
     with table.watch(since=since) as watch:
         changes = islice(watch, count)
-        return [(one.key, one.value, one.revision, one.expired, one.position) for one in changes]
+        return [
+            (change.key, change.value, change.revision, change.expired, change.position)
+            for change in changes
+        ]
 
 
 def test_watch_resumes_in_any_cluster_from_any_revision(tree: Tree, name: str) -> None:
@@ -188,14 +191,15 @@ def test_follower_does_not_continue_backup_of_core(tree: Tree, name: str, tmp_pa
 def test_replication_status_shows_lag_and_followers(tree: Tree, name: str) -> None:
     revision = tree.edge.table(name).put("key", "1").revision
     wait_until(
-        lambda: [one.depth for one in tree.core.replication().followers] == [1, 2], "reports"
+        lambda: [follower.depth for follower in tree.core.replication().followers] == [1, 2],
+        "reports",
     )
     region, edge = tree.core.replication().followers
     assert region.cluster != edge.cluster
-    assert [one.cluster for one in tree.region.replication().followers] == [edge.cluster]
+    assert [other.cluster for other in tree.region.replication().followers] == [edge.cluster]
     wait_until(lambda: state_of(tree.edge, name) == "", "the table to be followed")
     status = tree.edge.replication()
-    (table,) = [one for one in status.tables if one.name == name]
+    (table,) = [table for table in status.tables if table.name == name]
     assert (table.revision, table.waits_for, status.problem) == (revision, "", "")
     assert table.lag_s >= 0
     now_s = time.monotonic()

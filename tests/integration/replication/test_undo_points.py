@@ -63,4 +63,4 @@ def test_point_reaches_every_level_and_outlasts_a_restart(site: Site, value_byte
     edge.restart()
     wait_for_trimmer(here := site.client(edge))
     here.table(NAME).rollback(revision)
-    assert [one.value for one in here.table(NAME).scan()] == [b"good"]
+    assert [pair.value for pair in here.table(NAME).scan()] == [b"good"]

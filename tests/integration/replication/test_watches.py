@@ -65,7 +65,7 @@ def test_lagging_follower_rejects_newer_tokens_until_it_catches_up(site: Site) -
             for name, token in tokens.items()
             for state, linearizable in product((False, True), repeat=2)
         ]
-        assert {one.first_error()[0] for one in watches} == {"UNAVAILABLE"}
+        assert {watch.first_error()[0] for watch in watches} == {"UNAVAILABLE"}
 
     here.hold()
     there.tables.delete("recreated")
@@ -115,7 +115,7 @@ def test_partial_revision_resumes_on_follower_unless_lost_in_promotion(site: Sit
     watch = watch_at(site, core, "table")
     watch.next()
     parts = watch.until(there.table("table").put_many(LARGE))
-    assert [one.more for one in parts] == [True, True, False]
+    assert [part.more for part in parts] == [True, True, False]
     wait_until_equal(there, here, "table")
     here.hold()
     lost = watch.until(there.table("table").put_many(LARGE))[0]

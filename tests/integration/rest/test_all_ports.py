@@ -62,8 +62,8 @@ def ports(
 def over_http1(port: int, ending: Ending, *requests: tuple[str, str, bytes]) -> list[bytes]:
     data = b"".join(request(verb.encode(), url.encode(), body=body) for verb, url, body in requests)
     responses = parse_responses(HalfClosed(port, ending, data).read_all())
-    assert [one.status for one in responses] == [200] * len(requests)
-    return [one.body for one in responses]
+    assert [response.status for response in responses] == [200] * len(requests)
+    return [result.body for result in responses]
 
 
 def over_http2(port: int, ending: Ending, *requests: tuple[str, str, bytes]) -> list[bytes]:
@@ -71,8 +71,10 @@ def over_http2(port: int, ending: Ending, *requests: tuple[str, str, bytes]) -> 
         *((http_headers(verb.encode(), url.encode()), body) for verb, url, body in requests)
     )
     responses = sent.responses(HalfClosed(port, ending, sent.data).read_all())
-    assert {(one.headers[b":status"], one.closed) for one in responses} == {(b"200", True)}
-    return [bytes(one.body) for one in responses]
+    assert {(response.headers[b":status"], response.closed) for response in responses} == {
+        (b"200", True)
+    }
+    return [bytes(result.body) for result in responses]
 
 
 @pytest.mark.parametrize("ending", TLS_ENDINGS)

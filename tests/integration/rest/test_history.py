@@ -196,12 +196,12 @@ def test_deleted_prefix_is_found_and_rolled_back(http: Connection, table: str, k
     prefix = {"table_text": table, "key_text": "eu/", "range_end_text": "eu0"}
     call(http, "kv/deleterange", **prefix)
     changes = call(http, "history/changes", **prefix, from_revision=good)["changes"]
-    assert sorted((one["kind"], one["before"]["value_text"]) for one in changes) == [
+    assert sorted((change["kind"], change["before"]["value_text"]) for change in changes) == [
         ("DELETE", "eu/1"),
         ("DELETE", "eu/2"),
     ]
     differences = call(http, "history/diff", table_text=table, from_revision=good)["differences"]
-    assert [one["key_text"] for one in differences] == ["eu/1", "eu/2"]
+    assert [difference["key_text"] for difference in differences] == ["eu/1", "eu/2"]
     preview = call(http, "history/rollback", **prefix, to_revision=good, dry_run=True)
     assert preview["created"] == "2"
     put(http, f"{keys}/eu/3", "late")
@@ -269,6 +269,6 @@ def test_events_have_previous_values_and_every_key(node: Daemon) -> None:
     with events_of(node, f"{url}&since_revision={filled}&every_key=true") as events:
         while len(deleted) < 3000:
             changes = next(events).get("changes", [])
-            assert not any("range_end_text" in one or "prev_kv" in one for one in changes)
-            deleted += [one["deleted_text"] for one in changes]
+            assert not any("range_end_text" in other or "prev_kv" in other for other in changes)
+            deleted += [change["deleted_text"] for change in changes]
     assert deleted == [f"n{at:04}" for at in range(3000)]

@@ -125,7 +125,7 @@ def test_long_poll_ends_when_permission_is_revoked(site: Site) -> None:
 def test_tags_and_linearizable_reads_work_on_every_node(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes, ExitStack() as stack:
         all_http = [
-            stack.enter_context(connected(one, kind)) for one in nodes for kind in PROTOCOLS
+            stack.enter_context(connected(node, kind)) for node in nodes for kind in PROTOCOLS
         ]
         tag = all_http[0].put(URL, b"").tag
         for number, writer in enumerate(all_http * 2):

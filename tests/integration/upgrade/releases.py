@@ -91,7 +91,11 @@ def has_current_format(version: str) -> bool:
 
 def select(having: Feature = Feature.NONE, lacking: Feature = Feature.NONE) -> list[str]:
     """Return the releases that have all features in *having*, and none in *lacking*."""
-    return [one for one in RELEASES if has(one, having) and not lacking & PROPERTIES[one].features]
+    return [
+        release
+        for release in RELEASES
+        if has(release, having) and not lacking & PROPERTIES[release].features
+    ]
 
 
 def for_releases(

@@ -91,7 +91,9 @@ def test_older_followers_get_same_expiry_times_and_revisions(
 
     def wait_for_followers() -> None:
         expected = records(leader, TABLE)
-        wait_until(lambda: all(records(one, TABLE) == expected for one in followers), "followers")
+        wait_until(
+            lambda: all(records(follower, TABLE) == expected for follower in followers), "followers"
+        )
 
     wait_for_followers()
     for _ in range(3):
@@ -104,7 +106,7 @@ def test_older_followers_get_same_expiry_times_and_revisions(
     if has(release, Feature.ADDED_TTLS):
         assert not any(map(has_copied_again, followers))
     else:
-        assert any("upgrade all its nodes" in one.stderr for one in followers)
+        assert any("upgrade all its nodes" in other.stderr for other in followers)
     restore(leader, TABLE, backup(leader, TABLE))
     table.increment("counter", ttl_s=HOUR_S)
     wait_for_followers()

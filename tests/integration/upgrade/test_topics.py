@@ -42,7 +42,9 @@ def test_only_tables_with_corrections_need_a_refill(site, release):
             return [sorted(records(nodes[0], topic.encode()) or ()) for topic in topics]
 
         def outdated():
-            return sorted(one.table for one in site.client(nodes[0]).status().topic_problems)
+            return sorted(
+                problem.table for problem in site.client(nodes[0]).status().topic_problems
+            )
 
         wait_until(lambda: keys() == [[b"1"], [b"5"], [b"1"]], keys)
         for node in nodes:

@@ -203,7 +203,7 @@ def test_precedence_is_flag_environment_file_default(tmp_path: Path, flag: Flag)
 def test_kafka_properties_may_be_map_or_list(tmp_path: Path, form: str, text: str) -> None:
     found = raft_settings_of(written(tmp_path, form, text))
     assert found.kafka.properties == {"a.b": "1, 2", "c": "d=e"}
-    assert [one for one in found.warnings if "without --kafka.topics" not in one] == []
+    assert [warning for warning in found.warnings if "without --kafka.topics" not in warning] == []
 
 
 def test_properties_in_env_file_are_split_at_whitespace(tmp_path: Path) -> None:

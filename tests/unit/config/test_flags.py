@@ -170,7 +170,7 @@ def test_existing_data_in_directory_named_tilde_stays_in_use() -> None:
         Path("~", name, "data.mdb").touch()
     found = settings(*flags)
     assert (found.raft.log_dir, found.raft.data_dir) == (Path("~/raft"), Path("~/data-1-1"))
-    assert [one.partition(": ")[0] for one in found.warnings] == [
+    assert [warning.partition(": ")[0] for warning in found.warnings] == [
         flag.partition("=")[0] for flag in flags
     ]
     assert "a ~, which is treated as a directory name" in found.warnings[0]

@@ -82,8 +82,8 @@ def one_change(parsed: pb.ConfChange) -> ConfChange:
 def changes(parsed: pb.ConfChangeV2) -> ConfChange:
     """Convert a v2 membership change from protobuf."""
     check(is_known(parsed.transition, Transition))
-    check(all(is_known(one.kind, ChangeKind) for one in parsed.changes))
-    operations = [(one.kind, one.node) for one in parsed.changes]
+    check(all(is_known(change.kind, ChangeKind) for change in parsed.changes))
+    operations = [(other.kind, other.node) for other in parsed.changes]
     return ConfChange(operations, parsed.transition, parsed.context)
 
 
@@ -98,7 +98,7 @@ def message(parsed: pb.Message) -> Message:
         term=parsed.term,
         log_term=parsed.log_term,
         index=parsed.index,
-        entries=[entry(one) for one in parsed.entries],
+        entries=[entry(other) for other in parsed.entries],
         commit=parsed.commit,
         vote=parsed.vote,
         snapshot=snapshot(parsed.snapshot) if parsed.HasField("snapshot") else None,
@@ -177,7 +177,7 @@ def pb_message(value: Message) -> pb.Message:
         term=value.term,
         log_term=value.log_term,
         index=value.index,
-        entries=[pb_entry(one) for one in value.entries],
+        entries=[pb_entry(other) for other in value.entries],
         commit=value.commit,
         vote=value.vote,
         snapshot=None if value.snapshot is None else pb_snapshot(value.snapshot),

@@ -106,7 +106,9 @@ def test_majorities_before_and_after_change_overlap(taken):
         if not halves_before:
             continue  # the very first voter
         assert any(
-            all(one & other for one in majorities(half) for other in majorities(next_half))
+            all(
+                majority & other for majority in majorities(half) for other in majorities(next_half)
+            )
             for half in halves_before
             for next_half in halves_after
         )

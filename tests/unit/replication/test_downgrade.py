@@ -57,4 +57,7 @@ def test_transaction_that_protobuf_rejects_is_passed_on(name: str) -> None:
     second = Command(sequence=[Command(type=Command.INCREMENT_WITH_TTL)]).SerializeToString()
     sent = without_added_ttls(first + second)
     assert txn[3:] in sent
-    assert [one.type for one in decode_logged(sent).sequence] == [Command.TXN, Command.DUMMY]
+    assert [command.type for command in decode_logged(sent).sequence] == [
+        Command.TXN,
+        Command.DUMMY,
+    ]

@@ -294,7 +294,9 @@ def change_origin(engine: Engine, *, follows_again: bool) -> asyncio.Future:
     commands = [Command(type=Command.PROMOTE, previous_revision=REVISION)]
     if follows_again:
         commands.append(upstream_command(Command.HAND_OVER, Upstream(b"d" * 16, 0)))
-    return asyncio.gather(*(engine.change(engine.tables.intact[NAME], one) for one in commands))
+    return asyncio.gather(
+        *(engine.change(engine.tables.intact[NAME], command) for command in commands)
+    )
 
 
 @pytest.mark.parametrize("follows_again", [False, True])

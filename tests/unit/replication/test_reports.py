@@ -16,9 +16,12 @@ def report(node: int, *below: Line) -> ReportRequest:
 def test_silent_node_is_listed_without_its_followers_and_later_dropped() -> None:
     reports = FollowerReports()
     reports.add("address", report(1, Line(client="edge", depth=1)))
-    assert [(one.client, one.depth) for one in reports.lines()] == [("address", 1), ("edge", 2)]
+    assert [(other.client, other.depth) for other in reports.lines()] == [
+        ("address", 1),
+        ("edge", 2),
+    ]
     virtual_time.advance(100)
-    assert [one.silent_ms > 50_000 for one in reports.lines()] == [True]
+    assert [other.silent_ms > 50_000 for other in reports.lines()] == [True]
     virtual_time.advance(2 * limits.follower_report_kept_s)
     assert reports.lines() == []
 
@@ -38,10 +41,10 @@ def test_subject_cannot_replace_or_crowd_out_reports_of_another() -> None:
     reports.add("honest", report(900, Line(client="edge", depth=1)), "region")
     for node in range(1000):
         reports.add("flood", report(node, *[Line(client="\x1b[2J")] * 10), "other")
-    clients = [one.client for one in reports.lines()]
+    clients = [other.client for other in reports.lines()]
     assert clients[clients.index("honest") + 1] == "edge"
     assert len(clients) == limits.follower_lines_max
-    assert all(one.isprintable() for one in clients)
+    assert all(client.isprintable() for client in clients)
 
 
 def line(name: str, depth: int, node: int = 1, silent_ms: int = 0) -> Line:
@@ -76,8 +79,8 @@ def test_outdated_reports_neither_list_the_own_cluster_nor_hide_a_cycle() -> Non
 def test_lags_that_count_from_a_replaced_cluster_are_unknown() -> None:
     reports = FollowerReports()
     reports.add("address", ReportRequest(own=Line(), below=[Line(depth=1)], origin=b"old"))
-    assert all(one.lag_ms < limits.unknown_lag_ms for one in reports.lines(b"old"))
-    assert [one.lag_ms for one in reports.lines(b"new")] == [limits.unknown_lag_ms] * 2
+    assert all(other.lag_ms < limits.unknown_lag_ms for other in reports.lines(b"old"))
+    assert [other.lag_ms for other in reports.lines(b"new")] == [limits.unknown_lag_ms] * 2
 
 
 @pytest.mark.usefixtures("frozen_time")
@@ -85,10 +88,10 @@ def test_time_in_transit_counts_as_lag() -> None:
     reports = FollowerReports()
     report = ReportRequest(own=Line(lag_ms=10), below=[Line(lag_ms=20)], origin_time_ms=5000)
     reports.add("address", report, time_ms=5300)
-    assert [one.lag_ms for one in reports.lines()] == [310, 320]
+    assert [other.lag_ms for other in reports.lines()] == [310, 320]
 
 
 def test_lags_are_unknown_at_a_node_that_cannot_measure_the_time_in_transit() -> None:
     reports = FollowerReports()
     reports.add("address", ReportRequest(own=Line(), below=[Line()], origin_time_ms=5000))
-    assert [one.lag_ms for one in reports.lines()] == [limits.unknown_lag_ms] * 2
+    assert [other.lag_ms for other in reports.lines()] == [limits.unknown_lag_ms] * 2

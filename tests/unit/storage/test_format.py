@@ -42,7 +42,7 @@ def test_stored_bytes_match_golden_file() -> None:
 
 
 def test_golden_file_has_every_command_type() -> None:
-    commands = [Command.FromString(bytes.fromhex(one.split()[-1])) for one in lines("command")]
+    commands = [Command.FromString(bytes.fromhex(line.split()[-1])) for line in lines("command")]
     found = {kind for command in commands for kind in types_in(command)}
     assert found == set(Command.CommandType.values())
 
@@ -166,7 +166,7 @@ def test_compressed_record_of_format_23_is_read(tmp_path: Path) -> None:
     stores = open_stores(tmp_path / "log", tmp_path / "data")
     with ReadSnapshot(stores.data) as snapshot:
         table = snapshot.find(b"etcd")
-        pairs = {one.key: one.value for one in key_spaces.stored_pairs(snapshot, table.table_id)}
+        pairs = {pair.key: pair.value for pair in key_spaces.stored_pairs(snapshot, table.table_id)}
     stores.close()
     assert pairs[b"long"] == golden.LONG_VALUE
     assert table.stored_bytes < table.byte_count

@@ -83,7 +83,7 @@ def scar_history(file: Path, scar: str = "zeros") -> None:
 def scar_table(file: Path, table_id: int) -> None:
     """Overwrite a leaf that only has keys of one table id."""
     trees = Trees(file)
-    page = [one for one in trees.leaves[b"data"] if trees.tables(one) == [table_id] * 2][2]
+    page = [leave for leave in trees.leaves[b"data"] if trees.tables(leave) == [table_id] * 2][2]
     put_bytes(file, page * PAGE, bytes(PAGE))
 
 

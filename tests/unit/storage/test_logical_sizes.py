@@ -25,7 +25,9 @@ RAISE = Command(type=Command.RAISE_REVISION, revision_floor=2**50)
 
 
 def assert_exact(applier: Applier) -> None:
-    sizes = (16 + len(key) + KeyValue(value=one).ByteSize() for key, one in applier.pairs().items())
+    sizes = (
+        16 + len(key) + KeyValue(value=pair).ByteSize() for key, pair in applier.pairs().items()
+    )
     state = applier.state()
     assert state.byte_count >= state.logical_bytes == sum(sizes)
     assert not state.is_size_estimated

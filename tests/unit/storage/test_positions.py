@@ -144,7 +144,10 @@ def test_each_partition_of_entry_is_checked_independently(applier: Applier) -> N
     )
     assert applier.apply(entry) == [REFUSED]
     assert sorted(applier.pairs()) == [b"a", b"c", b"d"]
-    assert [(one.partition, one.next) for one in positions(applier)] == [(0, 1), (2, 2)]
+    assert [(position.partition, position.next) for position in positions(applier)] == [
+        (0, 1),
+        (2, 2),
+    ]
 
 
 def test_positions_are_separate_per_topic_and_table(path: Path) -> None:
@@ -270,7 +273,7 @@ def test_nested_source_is_rejected(applier: Applier) -> None:
     ((code, _, text),) = applier.apply(entry, put(b"after"))[:1]
     assert (code, text) == (Code.INTERNAL, b"nested sources in the log")
     assert sorted(applier.pairs()) == [b"after", b"outer"]
-    assert [(one.partition, one.next) for one in positions(applier)] == [(0, 3)]
+    assert [(position.partition, position.next) for position in positions(applier)] == [(0, 3)]
 
 
 def test_rejected_record_is_not_counted(applier: Applier) -> None:
@@ -316,14 +319,14 @@ def test_emptying_table_keeps_positions_of_other_tables(path: Path) -> None:
 def test_partial_delete_keeps_positions(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a"), source=source(0, 5)))
     applier.apply(delete(b"\0", b"\xff"), delete(b"a", b"\0"), delete(b"a"))
-    assert [one.next for one in positions(applier)] == [5]
+    assert [position.next for position in positions(applier)] == [5]
 
 
 def test_rejected_delete_of_all_keys_keeps_positions(applier: Applier) -> None:
     applier.apply(*[put(b"%d" % i, bytes(1 << 20)) for i in range(5)])
     applier.apply(sequence(source=source(0, 5)))
     assert applier.apply(delete(b"\0", b"\0", prev_kvs=True))[0][0] == Code.RESOURCE_EXHAUSTED
-    assert [one.next for one in positions(applier)] == [5]
+    assert [position.next for position in positions(applier)] == [5]
 
 
 # Stored records.

@@ -45,7 +45,7 @@ class Table:
             while not scan.exhausted:
                 scan.finish_page()
                 page, page_count, *_ = scan.take_page()
-                found += [(one.key, one.value) for one in RangeResponse.FromString(page).kvs]
+                found += [(pair.key, pair.value) for pair in RangeResponse.FromString(page).kvs]
                 count += page_count
         return found, count
 

@@ -121,7 +121,7 @@ def test_sliced_transaction_matches_unsliced_result(filled: Applier, value: byte
         RequestOp.Range(key=b"\0", range_end=b"\0", limit=7),
         RequestOp.Range(key=b"\0", range_end=b"\0", count_only=True),
     ]
-    operations = [RequestOp(request_range=one) for one in ranges]
+    operations = [RequestOp(request_range=key_range) for key_range in ranges]
     compares = [Compare(key=b"%05d" % number, value=value) for number in range(10)]
     message = Txn(compare=compares, success=operations, failure=operations[1:]).SerializeToString()
     sliced = ReadTxn(snapshot, table, message)

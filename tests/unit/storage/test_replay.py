@@ -47,7 +47,7 @@ def chunk(
         *(after, state.applied_index, 1, 0, state.key_count, state.byte_count),
         *(state.incarnation, IS_LAST if after else 0, len(encoded)),
     )
-    pairs = [one for one in applier.key_values() if last_key < one.key <= to]
+    pairs = [value for value in applier.key_values() if last_key < value.key <= to]
     return head + encoded + ResponseOp.Range(kvs=pairs).SerializeToString()
 
 

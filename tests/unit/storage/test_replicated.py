@@ -33,7 +33,9 @@ def test_entries_are_applied_once_and_in_order(machine: StateMachine) -> None:
     applier = followed(machine)
     first, second = entries(COPIED, put(b"a"), put(b"a")), entries(COPIED + 2, put(b"b"))
     assert codes(applier, second, first, first, second) == [Code.ABORTED, 0, Code.ABORTED, 0]
-    found = [(one.key, one.create_revision, one.mod_revision) for one in applier.key_values()]
+    found = [
+        (value.key, value.create_revision, value.mod_revision) for value in applier.key_values()
+    ]
     assert found == [(b"a", COPIED + 1, COPIED + 2), (b"b", COPIED + 3, COPIED + 3)]
 
 

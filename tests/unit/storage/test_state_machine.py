@@ -414,7 +414,9 @@ def model_apply(model: dict[bytes, bytes], command: Command) -> None:
         for part in command.sequence:
             model_apply(model, part)
     elif command.type == Command.TXN:
-        holds = all(model.get(one.key) == one.value for one in command.txn.compare)
+        holds = all(
+            model.get(comparison.key) == comparison.value for comparison in command.txn.compare
+        )
         for operation in command.txn.success if holds else command.txn.failure:
             body = getattr(operation, str(operation.WhichOneof("request")))
             if isinstance(body, RequestOp.Put):

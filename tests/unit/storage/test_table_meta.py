@@ -64,7 +64,7 @@ def raising(floor: int) -> Command:
 def revision_of_put(applier: Applier) -> int:
     """Put a key, check that the result names its revision, and return that."""
     ((code, _, result),) = applier.apply(put(b"probe"))
-    (pair,) = [one for one in applier.key_values() if one.key == b"probe"]
+    (pair,) = [value for value in applier.key_values() if value.key == b"probe"]
     assert (code, revision_of_result(result, applier.next_index - 1)) == (0, pair.mod_revision)
     return pair.mod_revision
 
@@ -278,7 +278,7 @@ def format6_records() -> dict[bytes, bytes]:
     lines = (Path(__file__).parent / "formats/6-tables.txt").read_text().splitlines()[1:]
     return {
         bytes.fromhex(key): bytes.fromhex(value)
-        for key, _, value in (one.partition(" ") for one in lines)
+        for key, _, value in (line.partition(" ") for line in lines)
     }
 
 
@@ -293,9 +293,9 @@ def migrated(path: Path, records: dict[bytes, bytes]) -> Environment:
 def test_migration_keeps_the_state_of_every_table(tmp_path: Path) -> None:
     environment = migrated(tmp_path, format6_records())
     with ReadSnapshot(environment) as snapshot:
-        tables = {one.name.decode(): one for one in snapshot.groups() if one.name}
+        tables = {group.name.decode(): group for group in snapshot.groups() if group.name}
         topics = {
-            name: [one.topic for one in snapshot.positions(table.group)]
+            name: [position.topic for position in snapshot.positions(table.group)]
             for name, table in tables.items()
         }
         copy = snapshot.restoring(tables["copying"].group)
@@ -367,7 +367,9 @@ def test_role_is_not_changed_if_a_table_was_created_meanwhile(machine):
 
     creation = table_creation(b"table", INCARNATION)
     commands = creation, change(GROUP), change(GROUP + 1)
-    entries = [Entry(1, at, data=one.SerializeToString()) for at, one in enumerate(commands, 1)]
+    entries = [
+        Entry(1, at, data=command.SerializeToString()) for at, command in enumerate(commands, 1)
+    ]
     machine.apply(META_GROUP, entries)
     settle(machine)
     assert [code for code, _, _ in machine.take_results()] == [0, Code.ABORTED, 0]

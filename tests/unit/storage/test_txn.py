@@ -147,7 +147,9 @@ def test_read_only_transaction_has_limit(applier: Applier) -> None:
     table = applier.state().table_id
     code, _, result = snapshot.transact(table, Txn(success=[COUNT] * LOOKS).SerializeToString())
     assert code == 0
-    counts = [one.response_range.count for one in CommandResult.FromString(result).responses]
+    counts = [
+        response.response_range.count for response in CommandResult.FromString(result).responses
+    ]
     assert counts == [PAIR_COUNT] * LOOKS
     txn = Txn(success=[COUNT] * (LOOKS + 1)).SerializeToString()
     status = rejection(Code.RESOURCE_EXHAUSTED, Reason.TXN_TOO_LARGE)

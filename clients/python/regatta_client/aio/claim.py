@@ -68,7 +68,9 @@ def queues_of(name: bytes) -> list[bytes]:
     import hashlib  # slow to load
 
     shared = QUEUES + hashlib.sha256(name).hexdigest()[:32].encode() + b"/"
-    return [one for one in (shared, name + shared) if len(one) + entry_bytes <= key_bytes_max]
+    return [
+        prefix for prefix in (shared, name + shared) if len(prefix) + entry_bytes <= key_bytes_max
+    ]
 
 
 class AsyncClaim:

@@ -392,7 +392,7 @@ class AsyncClient:
 
 def to_names(tables: Iterable[Text]) -> list[bytes]:
     """Convert the names of tables."""
-    return [to_bytes(one, "table") for one in tables]
+    return [to_bytes(table, "table") for table in tables]
 
 
 def is_sendable(token: str) -> bool:

@@ -177,7 +177,7 @@ class AsyncPast:
         Select the range that is about to change, and optionally list its changing *keys*. Raises
         FailedPrecondition with the reason CANNOT_UNDO if the history has no room for them.
         """
-        listed = [to_bytes(one, "keys") for one in keys]
+        listed = [to_bytes(other, "keys") for other in keys]
         request = pb.ProtectRequest(table=self.name, keys=listed, dry_run=dry_run)
         request.key, request.range_end = watched_range(key, prefix, start, end)
         response = await self._nodes.call(

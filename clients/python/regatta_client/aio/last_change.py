@@ -80,5 +80,5 @@ async def key_count(table: AsyncListable, keys: dict[str, Any], revision: int) -
     """Count up to `step_keys_min` changes of a revision, in the whole table if that is allowed."""
     bounds = {"since": revision - 1, "until": revision, "limit": step_keys_min, "keys_only": True}
     with suppress(PermissionDenied):
-        return len([one async for one in table.history(**bounds)])
-    return len([one async for one in table.history(**keys, **bounds)])
+        return len([change async for change in table.history(**bounds)])
+    return len([change async for change in table.history(**keys, **bounds)])

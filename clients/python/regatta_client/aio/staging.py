@@ -43,8 +43,10 @@ class AsyncStaging:
     async def write(self, operations: Put | Delete | Iterable[Put | Delete]) -> None:
         """Store and delete single keys of the staged table, in order."""
         request, size = pb.TxnRequest(), 0
-        for one in [operations] if isinstance(operations, Put | Delete) else operations:
-            message = listed([one], (Put, Delete), "operations", "Put and Delete")[0].to_message()
+        for operation in [operations] if isinstance(operations, Put | Delete) else operations:
+            message = listed([operation], (Put, Delete), "operations", "Put and Delete")[
+                0
+            ].to_message()
             request.success.append(message)
             size += message.ByteSize()
             if size >= request_bytes or len(request.success) == operations_max:

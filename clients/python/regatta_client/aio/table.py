@@ -686,7 +686,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
     async def delete_many(self, keys: Iterable[Text]) -> int:
         """Delete keys atomically, and return how many existed."""
         response = await self._write_many([(key, None) for key in to_keys(keys)])
-        return sum(one.response_delete_range.deleted for one in response.responses)
+        return sum(result.response_delete_range.deleted for result in response.responses)
 
     async def _remove(self, key: Text) -> None:
         if not await self.delete(key):
@@ -732,7 +732,7 @@ class AsyncTable(AsyncPast, AsyncReplaceable):
             failure=to_messages(otherwise, "otherwise"),
         )
         operations = [*request.success, *request.failure]
-        is_read = all(one.HasField("request_range") for one in operations)
+        is_read = all(operation.HasField("request_range") for operation in operations)
         if at is None:
             response = await self._txn(request, is_read=is_read)
         elif is_read:

@@ -66,7 +66,7 @@ class AsyncTables:
             is_read=True,
             feature=features.QUOTAS,
         )
-        return [to_quota(one) for one in response.quotas]
+        return [to_quota(quota) for quota in response.quotas]
 
     async def refill(
         self, name: str | bytes, *, force: bool = False, timeout_s: float = math.inf
@@ -95,9 +95,11 @@ class AsyncTables:
             "/regatta.v1.Tables/List", request, pb.ListTablesResponse, is_read=True
         )
         return {
-            one.name: TableSize(one.size.keys, one.size.logical_bytes, one.size.stored_bytes)
-            for one in response.tables
-            if one.HasField("size")
+            table.name: TableSize(
+                table.size.keys, table.size.logical_bytes, table.size.stored_bytes
+            )
+            for table in response.tables
+            if table.HasField("size")
         }
 
     async def list(self, *, hidden: bool = False) -> list[TableInfo]:

@@ -79,5 +79,5 @@ def key_count(table: Listable, keys: dict[str, Any], revision: int) -> int:
     """Count up to `step_keys_min` changes of a revision, in the whole table if that is allowed."""
     bounds = {"since": revision - 1, "until": revision, "limit": step_keys_min, "keys_only": True}
     with suppress(PermissionDenied):
-        return len([one for one in table.history(**bounds)])
-    return len([one for one in table.history(**keys, **bounds)])
+        return len([change for change in table.history(**bounds)])
+    return len([change for change in table.history(**keys, **bounds)])

@@ -192,7 +192,9 @@ class Leases:
             if (is_lost := holds()) or self.is_closed or now_s >= end_s:
                 return is_lost
             # There is no notification when a key's TTL runs out.
-            next_s = min([end_s, *(one.until_s for one in self._leases if one.until_s > now_s)])
+            next_s = min(
+                [end_s, *(lease.until_s for lease in self._leases if lease.until_s > now_s)]
+            )
             self._background.wait_for(has_changed, next_s - now_s)
 
     def _run_job(self, first: int, due_s: float) -> None:

@@ -98,7 +98,9 @@ class Mirror(Mirrored):
     def wait_for_write(self, ranges: Iterable[Range], revision: int) -> None:
         """Wait until the mirror includes its client's write to *ranges*, or until the timeout."""
         own = self._call.request.key, self._call.request.range_end
-        if not self._background.is_current() and any(overlap(own, one) for one in ranges):
+        if not self._background.is_current() and any(
+            overlap(own, key_range) for key_range in ranges
+        ):
             self._wait(lambda: self._has(revision) or self.is_closed, self._settings.timeout_s)
 
     @property

@@ -249,7 +249,7 @@ class Nodes:
 
         Raises RegattaError; DeadlineExceeded if there is no connection yet at *until_s*.
         """
-        direct = next(one for at, one in self._directs.items() if at.address is node.address)
+        direct = next(direct for at, direct in self._directs.items() if at.address is node.address)
         stream = None if direct is None else direct.listen(path, request, until_s)
         return stream or self._grpc().listen(node, path, request)
 

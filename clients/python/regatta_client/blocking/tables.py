@@ -67,7 +67,7 @@ class Tables:
             is_read=True,
             feature=features.QUOTAS,
         )
-        return [to_quota(one) for one in response.quotas]
+        return [to_quota(quota) for quota in response.quotas]
 
     def refill(
         self, name: str | bytes, *, force: bool = False, timeout_s: float = math.inf
@@ -96,9 +96,11 @@ class Tables:
             "/regatta.v1.Tables/List", request, pb.ListTablesResponse, is_read=True
         )
         return {
-            one.name: TableSize(one.size.keys, one.size.logical_bytes, one.size.stored_bytes)
-            for one in response.tables
-            if one.HasField("size")
+            table.name: TableSize(
+                table.size.keys, table.size.logical_bytes, table.size.stored_bytes
+            )
+            for table in response.tables
+            if table.HasField("size")
         }
 
     def list(self, *, hidden: bool = False) -> list[TableInfo]:

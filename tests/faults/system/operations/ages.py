@@ -39,11 +39,12 @@ async def read_lags(place):
     window = Window(past.ledger, place.table)
     status = await rpc.call(past.address, "regatta.v1.Replication/Status")
     place.world.machines.collect_sightings()
-    claims = [(one.revision, one) for one in status.tables if one.name == place.table]
-    if all(one.state.exists for one in past.versions):  # the copy of a deleted table does not count
+    claims = [(table.revision, table) for table in status.tables if table.name == place.table]
+    # The copy of a deleted table does not count.
+    if all(version.state.exists for version in past.versions):
         claims += [
-            (max(state.revision for state in window.states(one.name)), one)
-            for one in status.followers
+            (max(state.revision for state in window.states(follower.name)), follower)
+            for follower in status.followers
         ]
     for revision, claim in claims:
         if revision:

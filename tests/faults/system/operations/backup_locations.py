@@ -49,10 +49,12 @@ class Point:
 
     def inner_revisions(self) -> list[int]:
         """Return the revisions of the changes that the run has added, and those before them."""
-        earlier = (one.revision for one in self.chain.points if one.revision < self.revision)
+        earlier = (point.revision for point in self.chain.points if point.revision < self.revision)
         begin = max(earlier, default=self.revision)
-        changes = [one.state.revision for one in self.version.lineage() if one.causes]
-        return sorted({one - back for one in changes if one > begin for back in (0, 1)})
+        changes = [
+            ancestor.state.revision for ancestor in self.version.lineage() if ancestor.causes
+        ]
+        return sorted({change - back for change in changes if change > begin for back in (0, 1)})
 
 
 class Location:
@@ -71,7 +73,7 @@ class Location:
 
     def chains_of(self, table: str) -> list[Chain]:
         self.note_points()
-        return [one for one in self.chains.values() if one.table == table]
+        return [chain for chain in self.chains.values() if chain.table == table]
 
     def newest_chains(self) -> list[Chain]:
         """Return the chains that a restore without arguments uses."""
@@ -110,17 +112,19 @@ class Location:
         for key, entry in self._listed("manifest.json").items() if self._run else ():
             chain = self.chains.setdefault(key, Chain(*key[:2], self._run.cluster))
             claim = entry["ends"][-1]["revision"], entry["taken_ms"]
-            if claim not in [(one.revision, one.taken_ms) for one in chain.points]:
+            if claim not in [(point.revision, point.taken_ms) for point in chain.points]:
                 chain.points.append(self._checked_point(chain, *claim))
 
     def _checked_point(self, chain: Chain, revision: int, taken_ms: int) -> Point:
         entries = self._run.windows[chain.table].entries(self._run.cluster)
-        found = [one for one in entries if one.state.exists and one.state.revision == revision]
+        found = [
+            entry for entry in entries if entry.state.exists and entry.state.revision == revision
+        ]
         Invariant.BACKUPS.check(
             found and model.is_between(self._run.begun_ms, taken_ms, now_ms()),
             "a backup has a stale state",
             f"table {chain.table} at revision {revision} and time {taken_ms}",
-            *dict.fromkeys(str(one.state) for one in entries),
+            *dict.fromkeys(str(other.state) for other in entries),
         )
         unsaved = [Options()] * bool(self._world.setup.release)
         options = [one.state.options for one in found] + unsaved
@@ -132,7 +136,7 @@ class Location:
         """A chain may only give way to *keep* newer backups or chains of the same cluster."""
         listed, newer = self._listed("**/manifest.json", or_ended=True), []
         manifests = self._manifests("**/manifest.json")
-        without_tables = {one["name"] for one in manifests if not one["tables"]}
+        without_tables = {manifest["name"] for manifest in manifests if not manifest["tables"]}
         for key, chain in reversed(list(self.chains.items())):
             if key in listed:
                 newer += [chain] * (chain.cluster == cluster)

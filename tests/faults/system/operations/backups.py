@@ -37,9 +37,11 @@ class Backups:
     @property
     def points(self) -> list[Point]:
         """The points that retention has not removed, oldest first."""
-        chains = [chain for one in self.locations.values() for chain in one.chains.values()]
+        chains = [
+            chain for location in self.locations.values() for chain in location.chains.values()
+        ]
         return sorted(
-            (one for chain in chains for one in chain.points), key=lambda one: one.taken_ms
+            (point for chain in chains for point in chain.points), key=lambda one: one.taken_ms
         )
 
     def location(self, place, into) -> Location:
@@ -88,10 +90,14 @@ class Selection:
         lineage = list(last.version.lineage())
         if self._time_ms:  # a change that was under way may be included
             ends = [
-                one.version.state.revision for one in chain.points if one.taken_ms <= self._time_ms
+                point.version.state.revision
+                for point in chain.points
+                if point.taken_ms <= self._time_ms
             ]
             for version in (
-                one for one in reversed(lineage) if ends and one.state.revision >= ends[-1]
+                ancestor
+                for ancestor in reversed(lineage)
+                if ends and ancestor.state.revision >= ends[-1]
             ):
                 if asked_ms(version) > self._time_ms + model.CLOCK_ERROR_MS:
                     break
@@ -99,21 +105,25 @@ class Selection:
         elif not self._revision:
             yield last.version, (last.taken_ms, last.taken_ms)
         elif self._covers(chain):
-            earlier = [one for one in lineage if one.state.revision <= self._revision]
-            taken_ms = [one.taken_ms for one in chain.points if one.revision <= self._revision]
+            earlier = [
+                ancestor for ancestor in lineage if ancestor.state.revision <= self._revision
+            ]
+            taken_ms = [
+                point.taken_ms for point in chain.points if point.revision <= self._revision
+            ]
             writes = [one for one in earlier if one.state[:2] != one.before[:2]]  # not of options
             written_ms = next(filter(None, map(asked_ms, writes)))
             yield earlier[0], (written_ms, max(earlier[0].time_ms, *taken_ms))
 
     def effect(self, change: model.Change) -> bool:
-        return any(model.restoring(one)(change) for one in self.candidates())
+        return any(model.restoring(candidate)(change) for candidate in self.candidates())
 
     def __str__(self) -> str:
         return f"{' '.join(self.arguments)} of {self._point.version.state}"
 
 
 def asked_ms(version) -> int:
-    return min((one.asked_ms for one in version.causes), default=0)
+    return min((cause.asked_ms for cause in version.causes), default=0)
 
 
 def events_in(output: str, kind: str) -> dict[str, dict]:
@@ -142,13 +152,13 @@ async def backup(place, into="own", keep=0, one_table=0):
         if table in counts:
             point = location.chains_of(table)[-1].points[-1]
             Invariant.BACKUPS.check(
-                point.version in [one.version for one in window.entries(run.cluster)]
+                point.version in [entry.version for entry in window.entries(run.cluster)]
                 and counts[table] == len(point.version.state.records),
                 "a backup differs from its report",
                 *(done.output, point.version.state),
             )
         elif not one_table:
-            has_existed = all(one.exists for one in window.states(run.cluster))
+            has_existed = all(state.exists for state in window.states(run.cluster))
             Invariant.BACKUPS.check(not has_existed, "a backup lacks a table", table)
 
 
@@ -195,7 +205,7 @@ async def choose_point(place, back, location=None):
         await backup(place)
     points = sorted(
         place.world.part(Backups).points,
-        key=lambda one: (one.chain.table == place.table, one.location is location),
+        key=lambda point: (point.chain.table == place.table, point.location is location),
     )
     if not points:
         raise Refused("there is no table")
@@ -216,15 +226,15 @@ async def verify(place, into, way, compare):
 
 async def check_comparison(place, location):
     """A table can only differ from its backup if two states have had the backup's revision."""
-    world, addresses = place.world, ",".join(one.host.url for one in place.cluster.nodes)
+    world, addresses = place.world, ",".join(node.host.url for node in place.cluster.nodes)
     arguments = ["backup", "--verify", str(location.path), "--json", f"--address={addresses}"]
     done = await world.machines.command(arguments)
     for table, event in events_in(done.output, "failed").items():
         states = [one.state for one in world.ledger.at(table, event["revision"])]
         if not world.ledger.lost_disk_count:
-            states = [one for one in states if one.revision == event["revision"]]
+            states = [state for state in states if state.revision == event["revision"]]
         Invariant.BACKUPS.check(
-            any(one.values() != states[0].values() for one in states),
+            any(state.values() != states[0].values() for state in states),
             "a verification reports a false difference",
             *(event, *states),
         )
@@ -235,7 +245,9 @@ def restoring(world, table, selection):
     """Announce a restore. The command repeats it if a response is lost."""
 
     def sets_options(change):
-        return any(model.inheriting(one.options)(change) for one in selection.candidates())
+        return any(
+            model.inheriting(candidate.options)(change) for candidate in selection.candidates()
+        )
 
     world.allow("the end of displaced locks", table, model.revoking_any)
     options = world.allow("the options of a backup", table, sets_options)

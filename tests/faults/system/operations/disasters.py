@@ -36,8 +36,8 @@ def can_lose_one(place):
     nodes = place.cluster.nodes
     return (
         place.node
-        and sum(one.is_voter for one in nodes) >= 3
-        and not any(one.is_broken or one.is_unconfirmed for one in nodes)
+        and sum(node.is_voter for node in nodes) >= 3
+        and not any(other.is_broken or other.is_unconfirmed for other in nodes)
     )
 
 
@@ -58,7 +58,9 @@ async def lose_volume(place):
             node = cluster.node(place.node)
             node.is_broken = True
             if node.initial_members == members_flag({node.id: node.host}):  # as the manual says
-                node.initial_members = members_flag({one.id: one.host for one in cluster.nodes})
+                node.initial_members = members_flag(
+                    {other.id: other.host for other in cluster.nodes}
+                )
             cluster.wipe(node)
             cluster.start(node)
         else:
@@ -93,13 +95,15 @@ async def revert(place):
         return await copy_directories(place)
     async with cluster.maintenance:
         copy, node = copies[cluster.name], cluster.node(place.node)
-        has_copy = copy.id == cluster.id and any(one.id == node.id for one in copy.nodes)
+        has_copy = copy.id == cluster.id and any(other.id == node.id for other in copy.nodes)
         # A copy that has a majority by itself cannot be told from a return of the whole cluster.
-        if can_lose_one(place) and has_copy and sum(one.is_voter for one in copy.nodes) > 1:
+        if can_lose_one(place) and has_copy and sum(node.is_voter for node in copy.nodes) > 1:
             node.is_broken, nodes = True, [node]
             cluster.kill(node)
             node.is_foreign = copy.is_foreign
-        elif len(copy.nodes) == 1 or all(one.is_voter and not one.is_broken for one in copy.nodes):
+        elif len(copy.nodes) == 1 or all(
+            node.is_voter and not node.is_broken for node in copy.nodes
+        ):
             lose_all(place.world, cluster, copy.logs)
             copy.is_foreign = False
             cluster.id, cluster.nodes = copy.id, (nodes := list(map(replace, copy.nodes)))
@@ -126,7 +130,7 @@ async def recover(place, dry_run, interrupted):
         survivor = cluster.node(place.node)
         if len(cluster.nodes) < 2 or survivor.is_broken:
             raise Refused("the cluster cannot be recovered from this node")
-        voters = [one for one in cluster.nodes if one.is_voter and one.is_known]
+        voters = [node for node in cluster.nodes if node.is_voter and node.is_known]
         cluster.kill(survivor)
         survivor.release, new_id = "", 1 + world.number()  # the command migrates the files
         done = await run_recovery(place, survivor, new_id, "--dry-run", "--even-if-others-answer")
@@ -142,7 +146,7 @@ async def recover(place, dry_run, interrupted):
 
 async def force_new_cluster(place, survivor, new_id, interrupted):
     ledger, cluster = place.world.ledger, place.cluster
-    cluster.discard(*(one for one in cluster.nodes if one is not survivor))
+    cluster.discard(*(node for node in cluster.nodes if node is not survivor))
     lost = ledger.logs[cluster.name]
     ledger.go_back(cluster.name, {})
     ledger.recovered[cluster.name] = lost
@@ -154,11 +158,13 @@ async def force_new_cluster(place, survivor, new_id, interrupted):
         Invariant.HEALTH.check(not done.code, "a recovery fails", *done)
     del ledger.recovered[cluster.name]
     survivor.initial_members = members_flag({survivor.id: survivor.host})
-    cluster.discard(*(one for one in cluster.nodes if one is not survivor))  # added meanwhile
+    cluster.discard(*(other for other in cluster.nodes if other is not survivor))  # added meanwhile
 
 
 async def run_recovery(place, node, new_id, *options):
-    flags = [one for one in place.cluster.flags(node) if not one.startswith("--raft.cluster-id=")]
+    flags = [
+        flag for flag in place.cluster.flags(node) if not flag.startswith("--raft.cluster-id=")
+    ]
     options += "--force-new-cluster", "--accept-missing-tables", f"--raft.cluster-id={new_id}"
     machines = place.world.machines
     done = await machines.command(["recover", *options, *flags], node.host.name)

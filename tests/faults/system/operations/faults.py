@@ -19,7 +19,7 @@ def victims(place):
 async def start_again(cluster, nodes, seconds):
     await asyncio.sleep(seconds)
     async with cluster.maintenance:
-        cluster.start(*(one for one in nodes if one in cluster.nodes))
+        cluster.start(*(node for node in nodes if node in cluster.nodes))
 
 
 @operation(Actor.FAULT, weight=2, s=DURATION)
@@ -81,10 +81,14 @@ async def partition(place, s, way, reset):
 async def lose_responses(place, s):
     """Lose what a node or a cluster sends to clients and to other clusters."""
     routes = routes_from(
-        place, [one for one in place.world.clusters.values() if one is not place.cluster]
+        place,
+        [cluster for cluster in place.world.clusters.values() if cluster is not place.cluster],
     )
     await block(
-        place.world, routes + [(one.host.name, CLIENTS) for one in victims(place)], s, resets=True
+        place.world,
+        routes + [(victim.host.name, CLIENTS) for victim in victims(place)],
+        s,
+        resets=True,
     )
 
 

@@ -36,7 +36,7 @@ async def pages_of(past, method, limit, **fields):
 
 
 def sides(items):
-    return [(one.key, (received(one.before), received(one.after))) for one in items]
+    return [(item.key, (received(item.before), received(item.after))) for item in items]
 
 
 @list_operation
@@ -48,11 +48,11 @@ async def diff(place, keys, back, limit, keys_only):
     )
 
     def differences(*states):
-        old, new = (model.contents(one.records) for one in states)
+        old, new = (model.contents(state.records) for state in states)
         changes = past.changes(*states, keys_only).items()
         return [(key, pair) for key, pair in changes if old.get(key) != new.get(key)]
 
-    found = sides(one for page in pages for one in page.differences)
+    found = sides(difference for page in pages for difference in page.differences)
     allowed = [
         differences(before, after)
         for before in past.states(since)
@@ -69,7 +69,7 @@ async def list_changes(place, keys, back, limit, keys_only):
     pages = await pages_of(
         past, "History/Changes", limit, from_revision=since, keys_only=bool(keys_only)
     )
-    changes = [one for page in pages for one in page.changes]
+    changes = [change for page in pages for change in page.changes]
     for revision, some in groupby(changes, lambda one: one.revision):
         check_revision(past, revision, list(some), keys_only)
     if past.has_one_line:
@@ -84,16 +84,16 @@ def check_revision(past, revision, changes, keys_only):
         return
     versions = past.between(revision - 1, revision)
     equal = [
-        one
-        for one in versions
-        if set(sides(changes)) <= past.changes(one.before, one.state, keys_only).items()
+        version
+        for version in versions
+        if set(sides(changes)) <= past.changes(version.before, version.state, keys_only).items()
     ]
     past.check(equal, "a listed change has not happened", *changes, "instead of", *versions)
     for change in changes if past.has_one_line else ():
         version, is_expiry = equal[0], change.kind == HistoryChange.EXPIRE
         if not change.HasField("after"):
             past.check_expiry(version, is_expiry, "a list of changes")
-        asked_ms = min(one.asked_ms for one in version.causes) - model.CLOCK_ERROR_MS
+        asked_ms = min(cause.asked_ms for cause in version.causes) - model.CLOCK_ERROR_MS
         past.check(
             asked_ms <= change.time_ms <= version.time_ms + model.CLOCK_ERROR_MS,
             "a listed change has a wrong time",
@@ -103,7 +103,7 @@ def check_revision(past, revision, changes, keys_only):
 
 def check_copy(past, change):
     """In particular, a switchover is no reason to copy a table."""
-    was_swapped = len({one.state.incarnation for one in past.versions}) > 1
+    was_swapped = len({version.state.incarnation for version in past.versions}) > 1
     reasons = {"drop", "raise_revision", *COMPACTING, *COPYING, *FORKING}
     past.check(
         was_swapped or uses(past.place.world, reasons), "a table was copied needlessly", change
@@ -112,13 +112,13 @@ def check_copy(past, change):
 
 def check_complete(past, changes, since, until):
     """Each change is listed once, newest first, unless a table event stands for it."""
-    order = [(-one.revision, one.key) for one in changes]
+    order = [(-change.revision, change.key) for change in changes]
     past.check(order == sorted(set(order)), "a list of changes is out of order", order)
     if past.is_single and past.was_followed:
         return  # a copy is not listed if it leaves the key as it was
     for version in past.between(since, until):
         revision = version.state.revision
-        later = [one for one in changes if one.revision >= revision]
+        later = [other for other in changes if other.revision >= revision]
         keys = [one.key for one in later if one.revision == revision]
         is_event = later and later[-1].kind not in KEY_KINDS and (keys or past.was_followed)
         past.check(
@@ -130,12 +130,12 @@ def check_complete(past, changes, since, until):
 
 async def check_times(past, changes):
     """A time stands for the last change up to then."""
-    times = [one.time_ms for one in changes]
+    times = [change.time_ms for change in changes]
     if past.prefix or not changes or times != sorted(times, reverse=True):
         return  # a delayed write has an earlier time than the write before it
     for time_ms in times[len(times) // 2], times[0] - 1:
-        earlier = [one.revision for one in changes if one.time_ms <= time_ms]
-        later = [one.revision for one in changes if one.time_ms > time_ms]
+        earlier = [other.revision for other in changes if other.time_ms <= time_ms]
+        later = [change.revision for change in changes if change.time_ms > time_ms]
         if earlier and later:
             page = await past.call("KV/Range", time_ms=time_ms, **past.keys)
             is_right = earlier[0] <= page.revision < later[-1]

@@ -33,7 +33,7 @@ def fits(past, page, state, query):
         if key >= query["key"]
         and all(FILTERS[name](record, query[name]) for name in query.keys() & FILTERS)
     ]
-    found = [(one.key, received(one)) for one in page.kvs]
+    found = [(pair.key, received(pair)) for pair in page.kvs]
     return (
         found == ([] if "count_only" in query else wanted[: page.count])
         and page.count <= min(len(wanted), query.get("limit", len(wanted)))
@@ -45,7 +45,7 @@ async def check_range(past, revision, query):
     page = await past.call("KV/Range", revision=revision, **query)
     states = past.states(page.revision)
     past.check(
-        revision in (0, page.revision) and any(fits(past, page, one, query) for one in states),
+        revision in (0, page.revision) and any(fits(past, page, state, query) for state in states),
         "a read of the past is wrong",
         *(revision, query, page, "instead of", *states),
     )
@@ -55,7 +55,7 @@ async def check_range(past, revision, query):
 async def check_transaction(past, revision, query, result, bound):
     def is_right(state):
         revisions = [record[2] for record in past.records(state).values()] or [0]
-        holds = all(RESULTS[result](one, bound) for one in revisions)
+        holds = all(RESULTS[result](revision, bound) for revision in revisions)
         page = done.responses[0].response_range
         return done.succeeded == holds and fits(past, page, state, query if holds else past.keys)
 
@@ -92,9 +92,10 @@ async def read_history(place, keys, variant):
     for revision in sorted({oldest - 1, oldest, *recent} - {-1, 0}):
         # A deletion has the revision of the table's last entry.
         is_last = any(
-            one.before.revision == revision and not one.state.exists for one in past.versions
+            version.before.revision == revision and not version.state.exists
+            for version in past.versions
         )
-        if is_last or not any(one.exists for one in past.states(revision)):
+        if is_last or not any(state.exists for state in past.states(revision)):
             continue
         try:
             await check_any_read(past, revision, draw)

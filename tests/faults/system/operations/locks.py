@@ -68,7 +68,7 @@ def check_holder(world, table, window, owner):
 
     changes = list(window.changes())
     Invariant.LOCKS.check(
-        any(has_key(one.after) for one in changes), "a holder never had its lock", owner
+        any(has_key(change.after) for change in changes), "a holder never had its lock", owner
     )
     if world.ledger.forks or any(
         has_key(world.ledger.head(name, table).state)
@@ -77,12 +77,12 @@ def check_holder(world, table, window, owner):
     ):
         return
     losses = [
-        one
-        for one in world.ledger.versions[table]
-        if has_key(one.before) and not has_key(one.state)
+        version
+        for version in world.ledger.versions[table]
+        if has_key(version.before) and not has_key(version.state)
     ]
     for loss in losses[-1:]:
-        was_asked = any(one not in world.standing for one in loss.causes)
+        was_asked = any(cause not in world.standing for cause in loss.causes)
         is_recent = changes[0].applied_ms <= loss.time_ms + TTL_S * 1000
         Invariant.LOCKS.check(
             was_asked and is_recent, "a client holds a lock that is free", owner, loss

@@ -48,7 +48,7 @@ async def admit(cluster, node, request, *effects):
 
 def leaving_node(cluster, member):
     """Choose a broken node first: without a healthy one, the majority could be lost for good."""
-    return next((one for one in cluster.nodes if one.is_broken), cluster.node(member))
+    return next((node for node in cluster.nodes if node.is_broken), cluster.node(member))
 
 
 @operation(Actor.OPERATOR, learner=YES_OR_NO)
@@ -124,7 +124,7 @@ async def recopy(place, waits):
 
 async def repair_members(world, cluster):
     """Finish all changes of the members, replace the nodes that have lost data, and grow back."""
-    broken = [one for one in cluster.nodes if one.is_broken]
+    broken = [other for other in cluster.nodes if other.is_broken]
     cluster.start(*cluster.nodes)
     if broken or cluster.membership.is_in_doubt:
         await asyncio.sleep(IN_DOUBT_S)
@@ -154,13 +154,14 @@ async def continue_repair(place, broken):
     cluster = place.cluster
     cluster.start(*cluster.nodes)
     members = await members_at(place)
-    if 2 * sum(one.is_there for one in members.values()) <= len(members):  # it may be outdated
+    # The list may be outdated.
+    if 2 * sum(member.is_there for member in members.values()) <= len(members):
         with suppress(RegattaError):
             members = await members_at(Place(place.world, cluster, len(cluster.nodes), ""))
     for member in members.values():
-        if member.role != LEAVING and all(one.id != member.id for one in cluster.nodes):
+        if member.role != LEAVING and all(other.id != member.id for other in cluster.nodes):
             old = next((one for one in broken if one.id == member.id), None)
-            if old is not None and all(one.host is not old.host for one in cluster.nodes):
+            if old is not None and all(node.host is not old.host for node in cluster.nodes):
                 await replace_node(place, old, old.host)
             else:
                 await remove_node(place, member.id, member.replaces)
@@ -174,7 +175,7 @@ async def continue_repair(place, broken):
             if settings_of(seen) != settings_of(members):
                 raise Refused(f"the nodes of {cluster.name} disagree on its members")
     cluster.membership.check(members)
-    cluster.discard(*(one for one in cluster.nodes if one.id not in members))
+    cluster.discard(*(node for node in cluster.nodes if node.id not in members))
     for node in cluster.nodes:
         node.is_voter, node.is_known, node.replaces = members[node.id].role == VOTER, True, 0
         node.is_unconfirmed = False
@@ -185,7 +186,7 @@ async def continue_repair(place, broken):
 
 def reconnect_strays(cluster, members):
     """Follow the manual for the nodes that may know none of the present members."""
-    reached = {one.id: one.address for one in members.values() if one.is_there}
+    reached = {member.id: member.address for member in members.values() if member.is_there}
     for node in cluster.nodes:
         if node.id in members and node.id not in reached:
             cluster.point_to(node, reached)
@@ -197,21 +198,21 @@ async def members_at(place):
 
 
 def settings_of(members):
-    return [(one.id, one.role, one.is_drained) for one in members.values()]
+    return [(member.id, member.role, member.is_drained) for member in members.values()]
 
 
 def check_finished(where, members):
     """Raise Refused unless all changes have had their whole effect."""
-    can_drain = any(one.role == VOTER and not one.is_drained for one in members.values())
+    can_drain = any(member.role == VOTER and not member.is_drained for member in members.values())
     problems = [
-        f"node {one.id} ({one.role}): {problem}"
-        for one in members.values()
+        f"node {member.id} ({member.role}): {problem}"
+        for member in members.values()
         for problem in (
-            one.problem,
-            one.unfinished and f"{one.unfinished} wait for {one.waits_for!r}",
-            not one.is_there and "unreachable",
-            one.role == LEAVING and "still listed",
-            can_drain and one.is_drained and one.led_count and "leads although it is drained",
+            member.problem,
+            member.unfinished and f"{member.unfinished} wait for {member.waits_for!r}",
+            not member.is_there and "unreachable",
+            member.role == LEAVING and "still listed",
+            can_drain and member.is_drained and member.led_count and "leads although it is drained",
         )
         if problem
     ]

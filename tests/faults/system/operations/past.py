@@ -18,7 +18,7 @@ TRIMMING = {"history.max-bytes", "drop", *COMPACTING, *COPYING, *FORKING}
 
 def uses(world, names):
     """Return whether the script has one of these operations or flags."""
-    return not names.isdisjoint([*world.script.flags, *(one.name for one in world.script.steps)])
+    return not names.isdisjoint([*world.script.flags, *(step.name for step in world.script.steps)])
 
 
 def stored(record, keys_only=False):
@@ -62,19 +62,19 @@ class Past:
         """Whether each revision has only ever stood for one state."""
         line = set(self.versions[-1].lineage())
         return not (self.ledger.forks or self.ledger.lost_disk_count) and all(
-            one in line for one in self.versions if one.causes
+            version in line for version in self.versions if version.causes
         )
 
     @property
     def was_followed(self):
         entries = self.ledger.shown[self.place.cluster.name, self.place.table]
-        return any(one.state.is_followed for one in entries)
+        return any(entry.state.is_followed for entry in entries)
 
     def states(self, revision):
         """Return the state at a revision, for each line of history."""
         states = [one.state for one in self.ledger.at(self.place.table, revision)]
         # A deletion has its revision from the start, and the history has no keys at it.
-        return sorted(states, key=lambda one: not one.is_closed)
+        return sorted(states, key=lambda state: not state.is_closed)
 
     def records(self, state, keys_only=False):
         found = sorted(selected(state.records, self.prefix).items())
@@ -92,14 +92,15 @@ class Past:
     def between(self, since, until):
         """Return the versions after one revision up to another that have changed the keys."""
         return [
-            one
-            for one in self.versions
-            if since < one.state.revision <= until and self.changes(one.before, one.state)
+            version
+            for version in self.versions
+            if since < version.state.revision <= until
+            and self.changes(version.before, version.state)
         ]
 
     def check_expiry(self, version, is_expiry, who):
         """Check whether a delete was rightly reported as an expiry."""
-        possible = {one.effect is model.expiry for one in version.causes}
+        possible = {cause.effect is model.expiry for cause in version.causes}
         self.check(is_expiry in possible, f"{who} confuses an expiry with a delete", version)
 
     async def oldest_revision(self):
@@ -109,9 +110,9 @@ class Past:
             raise Refused("there is no table")
         oldest, entries = status.tables[0].oldest_revision, self.ledger.shown
         first = next(
-            one.state.revision
-            for one in entries[self.place.cluster.name, self.place.table]
-            if one.state.exists
+            entry.state.revision
+            for entry in entries[self.place.cluster.name, self.place.table]
+            if entry.state.exists
         )
         due_ms = now_ms() - self._shortest_retention_ms() + model.CLOCK_ERROR_MS
         early = [one for one in self.between(first, oldest) if one.time_ms > due_ms]
@@ -125,5 +126,5 @@ class Past:
     def _shortest_retention_ms(self):
         flag = self.place.world.script.flags.get("history.retention", "86400s")
         default_ms = int(flag.removesuffix("s")) * 1000
-        options = {one.state.options.retention_ms or default_ms for one in self.versions}
+        options = {version.state.options.retention_ms or default_ms for version in self.versions}
         return 0 if HISTORY_OFF in options else min(options)

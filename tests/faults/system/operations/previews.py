@@ -15,8 +15,11 @@ WRITES_MAX = 4
 def check_summary(past, done):
     """Check the counts and the differences in the response to a rollback or to its preview."""
     now, then = (past.states(one)[-1] for one in (done.revision, done.to_revision))
-    listed = {one.key: one for one in done.differences}
-    kinds = [(one.HasField("before"), one.HasField("after")) for one in done.differences]
+    listed = {difference.key: difference for difference in done.differences}
+    kinds = [
+        (difference.HasField("before"), difference.HasField("after"))
+        for difference in done.differences
+    ]
     counts = [kinds.count(one) for one in ((False, True), (True, True), (True, False))]
     totals = [done.created, done.changed, done.deleted]
     is_complete = sum(totals) == len(listed)  # the list ends with a page
@@ -43,7 +46,7 @@ def check_no_conflict(past, previewed, done):
     for version in past.between(previewed, done.header.revision - 1):
         keys = past.changes(version.before, version.state).keys()
         is_guarded = done.is_staged or version.state.revision <= done.revision or keys & present
-        is_put = all(one.name.startswith("put ") for one in version.causes)
+        is_put = all(cause.name.startswith("put ") for cause in version.causes)
         past.check(not (is_guarded and is_put), "a rollback ignores a conflict", version, done)
 
 
@@ -65,8 +68,8 @@ async def preview_rollback(place, prefix, back, writer, after):
 
     def effect(change):
         return any(
-            model.rolling_back(one, past.prefix, lambda _: False)(change)
-            for one in past.states(revision)
+            model.rolling_back(state, past.prefix, lambda _: False)(change)
+            for state in past.states(revision)
         )
 
     async def write():

@@ -20,12 +20,12 @@ def versions_with(place, who, revision, prefix, values):
     """Return the versions that a reader may have seen. There must be one."""
     place.world.machines.collect_sightings()
     candidates = place.world.ledger.at(place.table, revision)
-    found = [one for one in candidates if one.state.values(prefix) == values]
+    found = [candidate for candidate in candidates if candidate.state.values(prefix) == values]
     Invariant.AGREEMENT.check(
         found,
         f"{who} has a state that its table never had",
         f"table {place.table} in {place.cluster.name} at revision {revision}: {values}",
-        *("instead of", *(one.state for one in candidates)),
+        *("instead of", *(candidate.state for candidate in candidates)),
     )
     return found
 
@@ -39,7 +39,8 @@ async def read(place, prefix):
         try:
             pairs = client.table(place.table).scan(prefix=prefix or None, timeout_s=10)
             found = {
-                one.key: (one.value, one.create_revision, one.mod_revision) async for one in pairs
+                pair.key: (pair.value, pair.create_revision, pair.mod_revision)
+                async for pair in pairs
             }
         except NotFound:
             found = None
@@ -66,7 +67,7 @@ async def read_local(place, prefix):
         host.api.public, "regatta.v1.KV/IterateRange", 10, table=place.table.encode(), **keys
     ) as call:
         pages = [page async for page in call]
-    values = {one.key: one.value for page in pages for one in page.kvs}
+    values = {pair.key: pair.value for page in pages for pair in page.kvs}
     versions_with(place, "a local read", pages[0].revision, prefix.encode(), values)
     now = place.world.replicas[host.name].get(place.table)
     is_same_replica = applied and now.group == applied.group and now.applied >= applied.applied
@@ -84,14 +85,14 @@ async def etcd_read(place, prefix):
     place.world.machines.collect_sightings()
     window, prefix = Window(place.world.ledger, place.table), prefix.encode()
     done = await rpc.call(etcd.address(place), f"{etcd.KV}/Range", **etcd.range_of(prefix))
-    values = {one.key: one.value for one in done.kvs}
+    values = {pair.key: pair.value for pair in done.kvs}
     if not place.world.ledger.forks:
         versions_with(place, "an etcd read", done.header.revision, prefix, values)
-        states = [one.after for one in window.changes()] + [
-            one.state for one in place.world.ledger.versions[place.table][-1:]
+        states = [change.after for change in window.changes()] + [
+            version.state for version in place.world.ledger.versions[place.table][-1:]
         ]
         Invariant.AGREEMENT.check(
-            any(one.values(prefix) == values for one in states),
+            any(state.values(prefix) == values for state in states),
             "an etcd read is stale",
             values,
             *states,
@@ -107,19 +108,19 @@ async def read_past(place, prefix, back):
     async with place.client() as client:
         table = client.table(place.table)
         values = {
-            one.key: one.value
-            async for one in table.scan(prefix=prefix or None, at=Snapshot(since), timeout_s=10)
+            pair.key: pair.value
+            async for pair in table.scan(prefix=prefix or None, at=Snapshot(since), timeout_s=10)
         }
         versions_with(place, "a read of the past", since, prefix, values)
-        async for one in table.diff(since, max(since, until), prefix=prefix or None):
-            values[one.key] = one.after and one.after.value
+        async for difference in table.diff(since, max(since, until), prefix=prefix or None):
+            values[difference.key] = difference.after and difference.after.value
     if not place.world.ledger.forks:  # a rewind may come between the two calls
         versions_with(
             place,
             "a diff",
             max(since, until),
             prefix,
-            {key: one for key, one in values.items() if one is not None},
+            {key: value for key, value in values.items() if value is not None},
         )
 
 
@@ -158,7 +159,11 @@ class Reader:
 
     def _follows(self, earlier, version):
         old, revision = earlier.state.values(self.prefix), earlier.state.revision
-        skipped = [one for one in list(version.lineage())[1:] if one.state.revision > revision]
+        skipped = [
+            ancestor
+            for ancestor in list(version.lineage())[1:]
+            if ancestor.state.revision > revision
+        ]
         # The revisions that a table reaches during its deletion are not visible, and are reused.
         return all(one.state.is_closed or one.state.values(self.prefix) == old for one in skipped)
 
@@ -276,7 +281,7 @@ async def etcd_watch(place, prefix, roams):
         ):
             lost_disks, revision = place.world.ledger.lost_disk_count, 0
             listed = await rpc.call(address, f"{etcd.KV}/Range", serializable=True, **keys)
-            reader.start_over({one.key: one.value for one in listed.kvs})
+            reader.start_over({pair.key: pair.value for pair in listed.kvs})
             reader.reach(revision := listed.header.revision)
         request = {"start_revision": revision + 1, **keys}
         async with rpc.calling(

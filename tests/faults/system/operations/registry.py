@@ -51,7 +51,9 @@ class Place:
     def earlier_revision(self, back: int) -> int:
         """Return the revision before the last *back* changes, or as many as there are."""
         versions = [
-            one for one in self.head().version.lineage() if one.causes and one.before.exists
+            ancestor
+            for ancestor in self.head().version.lineage()
+            if ancestor.causes and ancestor.before.exists
         ]
         return (
             versions[:back][-1].before.revision if versions[:back] else self.head().state.revision

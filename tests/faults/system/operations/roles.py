@@ -26,11 +26,11 @@ class HoldChange:
 async def change_hold(place, call, *, holds):
     """Check a hold or a release. The observer may miss one that the next entry reverses."""
     changes, own = place.world.part(HoldChanges), HoldChange(place.cluster.name, holds)
-    running, count = [one for one in changes if one.is_running], len(changes)
+    running, count = [change for change in changes if change.is_running], len(changes)
 
     def is_reached(state):
         others = (one for one in running + changes[count:] if one.cluster == own.cluster)
-        return state.is_held == holds or any(one.holds != holds for one in others)
+        return state.is_held == holds or any(other.holds != holds for other in others)
 
     changes.append(own)
     try:

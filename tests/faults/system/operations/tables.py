@@ -58,8 +58,8 @@ async def undelete(place, drop_first):
             if entry.state.exists and not later.state.exists
         ]
         return any(
-            model.undeleting(one)(change)
-            for one in ends[0 if place.world.ledger.lost_disk_count else -1 :]
+            model.undeleting(end)(change)
+            for end in ends[0 if place.world.ledger.lost_disk_count else -1 :]
         )
 
     async with place.client() as client:
@@ -91,7 +91,7 @@ async def reset_all(place):
         for attempt in attempts:  # the others are confirmed at the end of the block
             states = attempt.window.states(place.cluster.name)
             attempt.request.is_acknowledged = any(
-                one.is_followed or not one.exists for one in states
+                state.is_followed or not state.exists for state in states
             )
 
 
@@ -99,13 +99,15 @@ def has_counts(attempt, writes_for, counts):
     """The counts in a response are those of a comparison, which takes several reads."""
     states = [change.after for change in attempt.window.changes()]
     return is_disturbed(attempt) or any(
-        model.counts(one.records, writes_for(one.records)) == counts for one in states
+        model.counts(state.records, writes_for(state.records)) == counts for state in states
     )
 
 
 def is_disturbed(attempt):
     """Return whether another request has changed the table since an attempt began."""
-    changes = [one for one in attempt.window.changes() if one.before[:2] != one.after[:2]]
+    changes = [
+        change for change in attempt.window.changes() if change.before[:2] != change.after[:2]
+    ]
     return len(changes) > 1 or not all(map(attempt.request.effect, changes))
 
 
@@ -171,8 +173,8 @@ async def sync(place, prefix, keys, keep, delete):
         return (
             has_weak_guard
             and any(
-                one.before[:2] != one.after[:2] and one.after is not change.after
-                for one in attempt.window.changes()
+                other.before[:2] != other.after[:2] and other.after is not change.after
+                for other in attempt.window.changes()
             )
             and all(key in puts or (delete and key.startswith(start)) for key in keys)
             and model.writing(lambda _: {key: puts.get(key) for key in keys})(change)

@@ -33,18 +33,20 @@ async def roll_back(place, prefix, revision, force=0):
 
     def effect(change):
         versions = ledger.versions[place.table]
-        meanwhile = [one for one in versions[version_count:] if one.state is not change.after]
+        meanwhile = [
+            version for version in versions[version_count:] if version.state is not change.after
+        ]
         written = {key for one in meanwhile for key in model.changed_keys(one.before, one.state)}
         # The delete of a missing key changes no state.
         may_delete = any(
-            word in one.name for one in requests() for word in ("delete", "txn", "reset")
+            word in request.name for request in requests() for word in ("delete", "txn", "reset")
         )
 
         def may_keep(key):
             return force and (key in written or (may_delete and key not in change.before.records))
 
         targets = ledger.at(place.table, revision) if revision else versions
-        return any(model.rolling_back(one.state, prefix, may_keep)(change) for one in targets)
+        return any(model.rolling_back(target.state, prefix, may_keep)(change) for target in targets)
 
     def has_counts(change):
         written = {key: change.after.records.get(key) for key in model.changed_keys(*change[:2])}
@@ -73,7 +75,12 @@ async def roll_back(place, prefix, revision, force=0):
 def revision_of(version):
     """A deletion has the revision at which it began. The next table uses later ones again."""
     live = next(
-        (one for one in version.lineage() if one.state.exists and not one.state.is_closed), version
+        (
+            ancestor
+            for ancestor in version.lineage()
+            if ancestor.state.exists and not ancestor.state.is_closed
+        ),
+        version,
     )
     return live.state.revision + (live is not version)
 
@@ -98,17 +105,21 @@ def is_one_change(world, tip, prefix, since):
         return is_swap and selected(old.records, prefix) != selected(new.records, prefix)
 
     lineage = list(tip.lineage())
-    count = next((at for at, one in enumerate(lineage) if revision_of(one) <= since), len(lineage))
+    count = next(
+        (at for at, ancestor in enumerate(lineage) if revision_of(ancestor) <= since), len(lineage)
+    )
     later, earlier = (
         [
-            set(one.causes)
-            for one in versions
-            if differs(one, contents) and not set(one.causes) & set(world.standing)
+            set(version.causes)
+            for version in versions
+            if differs(version, contents) and not set(version.causes) & set(world.standing)
         ]
         for versions in (lineage[:count], lineage[count:])
     )
     if not later:  # a client may have written the same values, or a restore removed only locks
-        return any(differs(one, dict) or replaces_keys(one) for one in lineage[:count])
+        return any(
+            differs(ancestor, dict) or replaces_keys(ancestor) for ancestor in lineage[:count]
+        )
     return any(
         {one} not in earlier or not one.name.startswith(SPLIT_CHANGES)
         for one in set.intersection(*later)
@@ -126,7 +137,7 @@ async def protect(place, prefix, s):
         until_ms = begun_ms + 1000 * await client.table(place.table).protect(prefix=prefix or None)
     place.world.machines.collect_sightings()
     states = window.states(cluster.name)
-    if not all(one.exists for one in states):
+    if not all(state.exists for state in states):
         return
     await writes.delete_range(place, prefix)
     await asyncio.sleep(s)
@@ -134,7 +145,7 @@ async def protect(place, prefix, s):
         await roll_back(place, prefix.encode(), states[-1].revision)
     except api.OutOfRange as error:
         is_lost = await all_lack(place, cluster, states[-1].revision)
-        others = [one.name for one in requests() if one not in place.world.standing]
+        others = [request.name for request in requests() if request not in place.world.standing]
         has_budget = "history.max-bytes" in place.world.script.flags
         has_ended = (
             now_ms() > until_ms
@@ -143,8 +154,10 @@ async def protect(place, prefix, s):
             or (has_budget and (len(others) > 2 or cluster.consumes))
             or ledger.forks
             or nodes != cluster.nodes
-            or any(one.options.retention_ms == HISTORY_OFF for one in window.states(cluster.name))
-            or any(one.is_followed for one in states)
+            or any(
+                state.options.retention_ms == HISTORY_OFF for state in window.states(cluster.name)
+            )
+            or any(state.is_followed for state in states)
         )
         Invariant.EFFECTS.check(has_ended or not is_lost, "a protected state is lost", error)
         raise

@@ -35,7 +35,7 @@ class Events:
             return
         past, since, events = self._past, self._revision, self._pending
         self._revision, self._pending = response.revision, []
-        order = [since, *(revision_of(one) - 0.5 for one in events), response.revision]
+        order = [since, *(revision_of(other) - 0.5 for other in events), response.revision]
         past.check(order == sorted(order), "a watch goes back", since, response)
         if "newest_only" in self._options:
             self._check_effect(events, since, response.revision)

@@ -50,7 +50,7 @@ async def put(place, key, ttl=0, keep_ttl=0, previous=0):
         for before, after, *_ in attempt.window.changes()
     )
     Invariant.EFFECTS.check(
-        is_lost or any(one.revision >= done.revision for one in states),
+        is_lost or any(state.revision >= done.revision for state in states),
         "a follower has acknowledged a write that it lacks",
         *(attempt.request, *states),
     )
@@ -70,7 +70,7 @@ async def put_many(place, keys):
     async with place.client() as client:
         writes = [write(client.table(place.table), key) for key in keys_in(keys)]
         errors = filter(None, await asyncio.gather(*writes, return_exceptions=True))
-        for error in sorted(errors, key=lambda one: isinstance(one, api.RegattaError)):
+        for error in sorted(errors, key=lambda error: isinstance(error, api.RegattaError)):
             raise error
 
 

@@ -53,7 +53,7 @@ class Connection(asyncio.Protocol):
         for event in self.session.events():
             if isinstance(event, ngh2.GoAwayReceived):
                 self.is_usable = False
-                for stream in [one for one in self.calls if one > event.last_stream_id]:
+                for stream in [call for call in self.calls if call > event.last_stream_id]:
                     text = "Stream removed (GOAWAY received; Error code: 0; Debug Text: )"
                     self.calls.pop(stream).end(StatusCode.UNAVAILABLE, text)
             elif isinstance(event, ngh2.ConnectionClosed):

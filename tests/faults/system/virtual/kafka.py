@@ -74,7 +74,7 @@ class Consumer:
 
     def consume(self, count: int, _timeout_s: float) -> list[Message]:
         messages = [self._next() for _ in range(min(count, random.randrange(8)))]
-        return [one for one in messages if one is not None]
+        return [message for message in messages if message is not None]
 
     def _next(self) -> Message | None:
         for partition, offset in self._offsets.items():
@@ -116,10 +116,12 @@ class Consumer:
         return 0, len(self._broker.partitions[place.partition])
 
     def offsets_for_times(self, places: list[TopicPartition], _timeout_s: float) -> list:
-        offsets = [self.get_watermark_offsets(one)[one.offset == OFFSET_END] for one in places]
+        offsets = [
+            self.get_watermark_offsets(place)[place.offset == OFFSET_END] for place in places
+        ]
         return [
-            TopicPartition(TOPIC, one.partition, offset)
-            for one, offset in zip(places, offsets, strict=True)
+            TopicPartition(TOPIC, place.partition, offset)
+            for place, offset in zip(places, offsets, strict=True)
         ]
 
     def list_topics(self, *_: object) -> Any:

@@ -91,7 +91,7 @@ class Network:
 
     def reset(self, routes: Iterable[Route]) -> None:
         routes = set(routes)
-        for end in [one for one in self.ends if {one.route, one.route[::-1]} & routes]:
+        for end in [end for end in self.ends if {end.route, end.route[::-1]} & routes]:
             end.lose(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))
 
 

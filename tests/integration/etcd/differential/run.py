@@ -56,7 +56,7 @@ class Run:
         self._chance = random.Random(seed)
         self._generator = Generator(self.model, self._chance)
         self._servers = [Server(name, client, seed) for name, client in clients.items()]
-        if any(one.revisions.exact(1) > 1 for one in self._servers):
+        if any(server.revisions.exact(1) > 1 for server in self._servers):
             self._compact_all()
         self._streams = [self._open_streams() for _ in range(STREAM_COUNT)]
         self._recent: deque[tuple[str, object]] = deque(maxlen=RECENT_COUNT)

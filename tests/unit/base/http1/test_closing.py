@@ -43,7 +43,7 @@ def test_each_request_has_its_own_time_limits(peer):
         for at, chunk in enumerate((data[:10], data[10:-1])):
             peer.ask(chunk)
             peer.session.sweep(START_S + number * limits.body_s_max + at)
-        assert [one.status for one in peer.ask(data[-1:])] == [200]
+        assert [response.status for response in peer.ask(data[-1:])] == [200]
     assert not peer.session.is_broken
 
 
@@ -79,7 +79,7 @@ def test_body_with_progress_gets_408_only_at_the_total_limit(peer):
         peer.session.sweep(START_S + elapsed_s)
         assert peer.ask(PROGRESS) == []
     peer.session.sweep(START_S + limits.body_s_max)
-    assert [one.status for one in peer.ask()] == [408]
+    assert [response.status for response in peer.ask()] == [408]
 
 
 @pytest.mark.usefixtures("frozen_time")
@@ -97,7 +97,7 @@ def test_idle_time_begins_with_the_last_response(connect):
 def test_drain_closes_connection_with_next_response(peer):
     peer.session.start_drain()
     assert not peer.session.finished
-    assert [one.closes for one in peer.ask(request() * 2)] == [True]
+    assert [response.closes for response in peer.ask(request() * 2)] == [True]
     assert (peer.session.finished, len(peer.calls)) == (True, 1)
 
 
@@ -107,7 +107,7 @@ def test_drain_waits_for_pending_write(native, writes):
     native.session.end_drain()
     assert not native.session.finished
     writes.log.proposed[0].complete(Code.OK, True, b"")
-    assert [(one.status, one.closes) for one in native.ask()] == [(200, True)]
+    assert [(response.status, response.closes) for response in native.ask()] == [(200, True)]
     assert (native.session.finished, len(writes.log.proposed)) == (True, 1)
 
 
@@ -123,7 +123,7 @@ def test_drain_waits_for_body_that_pauses(peer):
     peer.ask(request(b"PUT", body=b"body")[:-2])
     peer.session.start_drain()
     peer.session.end_drain()
-    assert [(one.status, one.closes) for one in peer.ask(b"dy")] == [(200, True)]
+    assert [(response.status, response.closes) for response in peer.ask(b"dy")] == [(200, True)]
     assert peer.session.finished
 
 
@@ -148,7 +148,7 @@ def test_other_streams_are_not_ended_like_events(waiting):
     waiting.calls[0].send_head(200, [])
     assert not waiting.session.end_events(b"last\n\n")
     waiting.calls[0].end_response()
-    assert [one.body for one in parse_responses(waiting.read())] == [b""]
+    assert [response.body for response in parse_responses(waiting.read())] == [b""]
 
 
 def test_close_cancels_call(waiting):

@@ -21,7 +21,7 @@ def numbered(count: int) -> bytes:
 def test_native_python_and_pending_requests_keep_their_order(connect, handlers, writes):
     peer = connect(handlers[0], None)
     found = peer.ask(READ + WRITE + READ + request() + WRITE + READ)
-    assert ([one.body for one in found], peer.calls) == ([VALUE], [])
+    assert ([response.body for response in found], peer.calls) == ([VALUE], [])
 
     [write] = writes.log.proposed
     assert Command.FromString(write.command).kv.value == b"new"
@@ -33,7 +33,7 @@ def test_native_python_and_pending_requests_keep_their_order(connect, handlers, 
 
     peer.calls[0].respond(200, [], b"python")
     assert peer.is_notified
-    assert [one.body for one in peer.ask()] == [b"python"]
+    assert [response.body for response in peer.ask()] == [b"python"]
 
     writes.log.proposed[1].fail(Unavailable("no leader"))
     failed, read = peer.ask()
@@ -54,7 +54,7 @@ def test_later_input_does_not_overtake_buffered_requests(waiting):
 def test_error_waits_for_earlier_responses(waiting):
     assert waiting.ask(request() + b"nonsense\r\n") == []
     echo(waiting.calls[0])
-    assert [one.status for one in waiting.ask()] == [200, 400]
+    assert [response.status for response in waiting.ask()] == [200, 400]
 
 
 @pytest.mark.parametrize("data", [READ, request()], ids=["native", "python"])

@@ -56,7 +56,7 @@ def test_body_of_any_method_is_not_taken_for_a_request(peer, method):
     ],
 )
 def test_chunks_are_joined(peer, chunks):
-    bodies = [one.body for one in peer.ask(CHUNKED + chunks + request())]
+    bodies = [response.body for response in peer.ask(CHUNKED + chunks + request())]
     assert bodies == [b"POST / hello world", b"GET / "]
 
 
@@ -73,7 +73,7 @@ def test_chunks_are_joined(peer, chunks):
 )
 def test_trailers_do_not_count_as_headers(peer, trailer):
     found = peer.ask(CHUNKED + b"0\r\n" + trailer + b"\r\n\r\n" + request())
-    assert [(one.status, one.closes) for one in found] == [(200, False)] * 2
+    assert [(response.status, response.closes) for response in found] == [(200, False)] * 2
     first, second = peer.calls
     assert first.headers == [(b"host", b"localhost"), (b"transfer-encoding", b"chunked")]
     assert (first.authority, first.needs_check) == (b"localhost", False)
@@ -205,7 +205,7 @@ def test_request_for_unaccepted_host_is_checked_by_python(native):
 @pytest.mark.parametrize("protocol", [b"h2c", b"websocket"])
 def test_upgrade_is_ignored(peer, protocol, body):
     upgrade = request(b"POST", b"/", b"Connection: Upgrade", b"Upgrade: " + protocol, body=body)
-    bodies = [one.body for one in peer.ask(upgrade + request())]
+    bodies = [response.body for response in peer.ask(upgrade + request())]
     assert bodies == [b"POST / " + (body or b""), b"GET / "]
 
 
@@ -216,26 +216,26 @@ def test_100_continue_is_sent_once_after_the_headers(peer, framing, body):
     head = with_headers(EXPECT, framing, body=b"")
     for _ in range(2):
         assert peer.ask(head[:-1]) == []
-        assert [one.status for one in peer.ask(head[-1:])] == [100]
+        assert [response.status for response in peer.ask(head[-1:])] == [100]
         assert peer.ask(body[:2]) == []
-        assert [one.body for one in peer.ask(body[2:])] == [b"POST / hello"]
+        assert [response.body for response in peer.ask(body[2:])] == [b"POST / hello"]
 
 
 def test_100_continue_is_also_sent_for_a_complete_request(peer):
     data = request(b"POST", b"/", EXPECT, body=b"body") + request(b"GET", b"/", EXPECT)
     found = peer.ask(data + with_headers(LENGTH, body=b""))
-    assert [one.status for one in found] == [100, 200, 100, 200]
+    assert [response.status for response in found] == [100, 200, 100, 200]
 
 
 def test_100_continue_waits_for_earlier_responses(waiting):
     assert waiting.ask(request() + with_headers(EXPECT, LENGTH, body=b"")) == []
     waiting.calls[0].respond(200, [], b"")
-    assert [one.status for one in waiting.ask()] == [200, 100]
+    assert [response.status for response in waiting.ask()] == [200, 100]
 
 
 def test_expect_is_ignored_in_http_1_0(peer):
     assert peer.ask(with_headers(EXPECT, LENGTH, body=b"").replace(b"1.1", b"1.0")) == []
-    assert [one.status for one in peer.ask(b"hello")] == [200]
+    assert [response.status for response in peer.ask(b"hello")] == [200]
 
 
 def test_other_expectation_gets_417(peer):
@@ -256,7 +256,7 @@ def test_announced_body_above_limit_gets_413_at_once(peer, lines):
 def test_chunked_body_is_limited(peer, last, status):
     size = limits.rest_body_bytes_max
     assert peer.ask(CHUNKED + b"%x\r\n%s\r\n" % (size, bytes(size))) == []
-    assert [one.status for one in peer.ask(last + EMPTY)] == [status]
+    assert [response.status for response in peer.ask(last + EMPTY)] == [status]
 
 
 LONG = b"x" * limits.http1_head_bytes_max
@@ -278,7 +278,9 @@ def test_head_above_limit_gets_431_before_it_ends(peer, data):
 
 
 def test_limit_applies_to_each_head_separately(peer):
-    assert [one.status for one in peer.ask(request(b"GET", b"/" + LONG[100:]) * 3)] == [200] * 3
+    assert [response.status for response in peer.ask(request(b"GET", b"/" + LONG[100:]) * 3)] == [
+        200
+    ] * 3
 
 
 CONVERSATION = b"".join(

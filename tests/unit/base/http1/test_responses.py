@@ -31,7 +31,9 @@ def test_header_names_have_usual_capitals(waiting):
 @pytest.mark.parametrize("status", [204, 304])
 def test_status_without_body_has_no_length(connect, status):
     peer = connect(on_call=lambda call: call.respond(status, [], b"dropped"))
-    assert [one.headers for one in peer.ask(request() * 2)] == [{b"server": b"regatta"}] * 2
+    assert [response.headers for response in peer.ask(request() * 2)] == [
+        {b"server": b"regatta"}
+    ] * 2
 
 
 def test_status_without_phrase_is_well_formed(connect):
@@ -56,7 +58,9 @@ def test_connection_is_kept_as_the_client_asks(peer, data, version, connection):
 
 def test_body_of_unknown_size_is_chunked(connect):
     found = connect(on_call=stream).ask(request() * 2)
-    assert [(one.body, one.closes) for one in found] == [(b"one" + b"-" * 26, False)] * 2
+    assert [(response.body, response.closes) for response in found] == [
+        (b"one" + b"-" * 26, False)
+    ] * 2
 
 
 def test_body_of_unknown_size_closes_http_1_0_connection(connect):
@@ -130,4 +134,4 @@ def test_handler_exception_during_response_breaks_connection(connect):
     peer = connect(on_call=lambda call: (call.send_head(200, []), 1 / 0))
     peer.session.receive(request() * 2)
     assert peer.session.is_broken
-    assert [one.status for one in parse_responses(peer.read(), heads=[0])] == [200]
+    assert [response.status for response in parse_responses(peer.read(), heads=[0])] == [200]

@@ -127,18 +127,18 @@ def test_peer_sends_no_more_than_stream_window() -> None:
 def test_all_calls_together_buffer_at_most_connection_window() -> None:
     pair = Pair()
     asked = [pair.client.ask(request_headers(), None) for _ in range(40)]
-    for one in asked:
-        one.end()
+    for request in asked:
+        request.end()
     pair.move()
     for call in pair.calls:
         call.send_data(bytes(100_000), encoded=False)
     pair.move()
-    assert sum(len(one.take()) for one in asked) == CONNECTION_WINDOW_BYTES
+    assert sum(len(request.take()) for request in asked) == CONNECTION_WINDOW_BYTES
     # Dropped calls free the window for others, whether or not their data was taken.
     for one in asked[:20]:
         one.drop()
     pair.move()
-    assert sum(len(one.take()) for one in asked[20:]) > 0
+    assert sum(len(request.take()) for request in asked[20:]) > 0
     pair.close()
 
 
@@ -183,8 +183,8 @@ def test_calls_beyond_the_peers_limit_wait_and_may_be_dropped() -> None:
     pair.move()
     assert len(pair.calls) == 1000
     asked[1005].drop()
-    for one in asked[:20]:
-        one.drop()
+    for request in asked[:20]:
+        request.drop()
     pair.move()
     assert len(pair.calls) == 1009
     pair.close()

@@ -34,9 +34,9 @@ def callers(echo, *blocks: bytes) -> list[bytes | str]:
     found: list[bytes | str] = []
     for head, body in zip(frames[1::2], frames[2::2], strict=True):
         session.receive(head.encode() + body.encode())
-        for one in parse_frames(b"".join(iter(lambda: session.output(1 << 20), b"")))[0]:
-            reported = {DATA: one.payload[5:], RST_STREAM: "reset", GOAWAY: "closed"}
-            found += [reported[one.kind]] if one.kind in reported else []
+        for parse_frame in parse_frames(b"".join(iter(lambda: session.output(1 << 20), b"")))[0]:
+            reported = {DATA: parse_frame.payload[5:], RST_STREAM: "reset", GOAWAY: "closed"}
+            found += [reported[parse_frame.kind]] if parse_frame.kind in reported else []
         found += ["Python" for _ in left]
         left.clear()
     session.close()

@@ -296,6 +296,6 @@ def test_transaction_fields_are_found(codec: ModuleType) -> None:
         success=[RequestOp(request_put=RequestOp.Put(key=b"c"))],
     )
     data = txn.SerializeToString()
-    assert codec.messages(data, 1) == [one.SerializeToString() for one in txn.compare]
-    assert codec.messages(data, 2) == [one.SerializeToString() for one in txn.success]
+    assert codec.messages(data, 1) == [comparison.SerializeToString() for comparison in txn.compare]
+    assert codec.messages(data, 2) == [operation.SerializeToString() for operation in txn.success]
     assert codec.messages(data, 3) == []

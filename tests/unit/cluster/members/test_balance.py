@@ -47,7 +47,7 @@ class Cluster:
         return True
 
     def counts(self) -> Counter[int]:
-        return Counter(one.core.leader for one in self.handler.replicas)
+        return Counter(other.core.leader for other in self.handler.replicas)
 
 
 def replica(number: int, leader: int) -> Any:

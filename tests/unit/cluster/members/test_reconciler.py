@@ -73,7 +73,7 @@ def test_late_step_of_cancelled_change_is_undone(tmp_path: Path) -> None:
         await write(nodes.engines[1], put(b"key"))
         await asyncio.sleep(3)  # until all groups count as reconciled
         tables = [await engine.tables.for_write(TABLE) for engine in nodes.engines.values()]
-        (table,) = (one for one in tables if one.leads)
+        (table,) = (other for other in tables if other.leads)
         table.core.propose_conf_change(to_change((ChangeKind.REMOVE_NODE, table.node % 3 + 1)))
         reconciler_of(nodes, table.node)._driver.schedule(table)
         await wait_until_async(lambda: len(table.core.conf_state.voters) == 2)

@@ -664,7 +664,9 @@ def test_busy_table_does_not_block_another(tmp_path: Path) -> None:
             await write(engine, put(b"key"), table=b"other")
             assert not all(one.done() for one in waiting)
             responses = await asyncio.gather(*waiting)
-            assert [one.index for one in responses] == sorted(one.index for one in responses)
+            assert [response.index for response in responses] == sorted(
+                result.index for result in responses
+            )
 
     asyncio.run(run())
 

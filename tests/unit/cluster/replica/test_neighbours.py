@@ -162,8 +162,8 @@ def test_failed_membership_change_is_retried(
         engine = nodes.engines[1]
         assert engine.peers.reconciler is not None
         await write(engine, put(b"key"))
-        for one in nodes.engines.values():
-            core = (await one.tables.for_write(TABLE)).core
+        for other in nodes.engines.values():
+            core = (await other.tables.for_write(TABLE)).core
             FragileCore.failures[id(core)] = "propose_conf_change", RuntimeError("injected bug")
         await wait_until_async(lambda: engine.peers.reconciler.record.index)
         await engine.peers.reconciler.change(partial(member_changes.remove, node=3))
@@ -181,7 +181,11 @@ async def make_and_delete(engine: Engine, name: bytes) -> None:
 
 def deleted_replicas() -> set[Replica]:
     gc.collect()
-    return {one for one in gc.get_objects() if isinstance(one, Replica) and one.is_deleted}
+    return {
+        get_object
+        for get_object in gc.get_objects()
+        if isinstance(get_object, Replica) and get_object.is_deleted
+    }
 
 
 @pytest.mark.long
@@ -233,7 +237,7 @@ def test_distant_nodes_serve_linearizable_reads_of_sleeping_table(
             await engine._driver.wait_until_latest(replica)
             await asyncio.sleep(number % 9 * TICK_S)
         assert [replica.core.term for replica in replicas] == [term] * 3
-        assert not any(one.reads.repeated_count for one in replicas if one.reads is not None)
+        assert not any(other.reads.repeated_count for other in replicas if other.reads is not None)
         await nodes.close()
 
     virtual_time.run(run())

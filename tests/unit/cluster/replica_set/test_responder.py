@@ -15,7 +15,7 @@ from regatta.pb.members_pb2 import Member, Members
 from regatta.pb.peer_pb2 import Handshake, ReplicaSetRequest, ReplicaSetResponse
 from testing import virtual_time
 
-REPLICAS = ReplicaSet(tuple(Address(f"kv-{one}", 1) for one in range(9)), 1, "hub")
+REPLICAS = ReplicaSet(tuple(Address(f"kv-{number}", 1) for number in range(9)), 1, "hub")
 INIT, JOIN, SCALE = ReplicaSetRequest.INIT, ReplicaSetRequest.JOIN, ReplicaSetRequest.SCALE
 
 
@@ -23,7 +23,7 @@ class Catalogue:
     """Keeps the members as a Reconciler does, without tables that would follow."""
 
     def __init__(self, count: int) -> None:
-        members = [Member(id=one + 1, address=f"kv-{one}:1") for one in range(count)]
+        members = [Member(id=number + 1, address=f"kv-{number}:1") for number in range(count)]
         self.record = Record(1, Members(members=members))
         self.reachable = {member.id for member in members}
         self.is_reachable = self.reachable.__contains__
@@ -34,7 +34,7 @@ class Catalogue:
     def voters(self) -> dict[int, int]:
         """Return the member that each voter replaces."""
         members = self.record.members.members
-        return {one.id: one.replaces for one in members if one.role == Member.VOTER}
+        return {member.id: member.replaces for member in members if member.role == Member.VOTER}
 
 
 def member_of(count: int) -> tuple[ReplicaSetResponder, Catalogue]:

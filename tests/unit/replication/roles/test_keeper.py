@@ -24,12 +24,12 @@ async def cluster_in(directory):
     """Yield the engine and keeper of a node that does not lead the catalogue."""
     nodes = Neighbours(directory, (1, 2, 3))
     await nodes.start(1, 2, 3)
-    keepers = {one: RoleKeeper(one, LocalFlags(), ()) for one in nodes.engines.values()}
-    engine = next(one for one in keepers if not one.tables.catalogue.leads)
+    keepers = {other: RoleKeeper(other, LocalFlags(), ()) for other in nodes.engines.values()}
+    engine = next(keeper for keeper in keepers if not keeper.tables.catalogue.leads)
     await engine.cluster_id()
     await write(engine, put(b"key"))
     yield engine, keepers[engine]
-    await asyncio.gather(*(one.close() for one in keepers.values()))
+    await asyncio.gather(*(keeper.close() for keeper in keepers.values()))
     await nodes.close()
 
 

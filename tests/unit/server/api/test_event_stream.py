@@ -133,7 +133,7 @@ def put(kv: KV, table: str, key: str, value: str = "") -> int:
 def keys_in(event: Event) -> list[str]:
     """Return the keys that were put or deleted in an event."""
     changes = event.data["changes"]
-    return [one.get("deleted_text") or one["put"]["key_text"] for one in changes]
+    return [change.get("deleted_text") or change["put"]["key_text"] for change in changes]
 
 
 @pytest.mark.smoke
@@ -209,7 +209,7 @@ def test_client_resumes_with_token_in_url(node: Daemon, kv: KV) -> None:
     query = "table_text=token&text=1&state=1"
     follower = Follower(node, query)
     events = [follower.next() for _ in range(3)]
-    assert [one.data["resume_token"] for one in events] == [one.id for one in events]
+    assert [other.data["resume_token"] for other in events] == [event.id for event in events]
     follower.leave()
     put(kv, "token", "k1")
     query += f"&resume_token={events[-1].id}"
@@ -302,9 +302,9 @@ def test_stalled_clients_use_bounded_memory(node: Daemon, kv: KV, version: str) 
     table = "slow" + version[6]
     put(kv, table, "k")
     followers = [Follower(node, f"table_text={table}", version) for _ in range(10)]
-    for one in followers:
-        one.next()
-        one.pause()
+    for follower in followers:
+        follower.next()
+        follower.pause()
     value, used = "v" * 1_000_000, []
     for _ in range(3):
         for number in range(20):
@@ -312,8 +312,8 @@ def test_stalled_clients_use_bounded_memory(node: Daemon, kv: KV, version: str) 
         used.append(own_bytes(node))
     # Unbounded buffering would take 200 MB per round for all clients together.
     assert used[-1] - used[0] < 50_000_000, used
-    for one in followers:
-        one.leave()
+    for other in followers:
+        other.leave()
 
 
 def own_bytes(node: Daemon) -> int:
@@ -340,11 +340,11 @@ def test_shutdown_sends_reconnect_event(
                 for version in VERSIONS
                 for _ in range(1 + 5 * worker_count)
             ]
-            for one in followers:
-                one.next()
+            for follower in followers:
+                follower.next()
             put(KV(channel), "t", "k1")
-            for one in followers:
-                assert keys_in(one.until("changes")) == ["k1"]
+            for other in followers:
+                assert keys_in(other.until("changes")) == ["k1"]
         assert node.stop() == 0
         for one in followers:
             assert one.until("reconnect").data["code"] == 14

@@ -70,7 +70,7 @@ def test_changes_of_other_keys_neither_wake_nor_invalidate_watch(
                     await asyncio.sleep(1)
                 assert len(steps) == count
                 (last,) = await write(engine, put(b"k1"))
-                assert [one.put.mod_revision for one in (await response).changes] == [last]
+                assert [change.put.mod_revision for change in (await response).changes] == [last]
 
     virtual_time.run(run())
 
@@ -88,7 +88,7 @@ def test_delete_wakes_watch(
             await write(engine, Command(type=Command.PUT_BATCH, batch=pairs))
             async with sleeping(engine, **fields) as response:
                 await write(engine, delete(b"k1", range_end))
-                assert [one.deleted for one in (await response).changes] == [b"k1"]
+                assert [change.deleted for change in (await response).changes] == [b"k1"]
 
     virtual_time.run(run())
 

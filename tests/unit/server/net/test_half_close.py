@@ -137,7 +137,9 @@ def test_unread_end_of_a_response_holds_no_connection(run: Run) -> None:
         call.send_head(200, [])
         # Fill the kernel's buffers, but stay below the size at which the transport pauses writing.
         transport = next(
-            one for one in gc.get_referents(port.connection) if hasattr(one, "can_write_eof")
+            referent
+            for referent in gc.get_referents(port.connection)
+            if hasattr(referent, "can_write_eof")
         )
         while not transport.get_write_buffer_size():
             call.send_data(bytes(32 << 10), encoded=False)

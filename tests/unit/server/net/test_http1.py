@@ -279,7 +279,7 @@ def test_rejected_body_is_discarded_for_a_limited_time() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (100 * MIB))
-            assert [one.status for one in parse_responses(await reader.read())] == [413]
+            assert [response.status for response in parse_responses(await reader.read())] == [413]
             writer.write(bytes(MIB))
             await asyncio.sleep(LINGER_S - 0.001)
             assert (n.listener.connection_count, received()) == (1, before)

@@ -244,7 +244,7 @@ def test_out_of_order_batch_is_aborted(tmp_path: Path) -> None:
                 apply_batch(engine, b"table", batch(5, 6, b"early")),
                 return_exceptions=True,
             )
-            assert [type(one) for one in outcomes] == [Aborted, type(None), Aborted]
+            assert [type(outcome) for outcome in outcomes] == [Aborted, type(None), Aborted]
             assert str(outcomes[0]) == "another batch came first"
             assert sorted(pairs(engine)) == [b"first", b"second"]
 
@@ -283,7 +283,7 @@ def test_batch_needs_free_disk_space(tmp_path: Path, monkeypatch: pytest.MonkeyP
                 with pytest.raises(ResourceExhausted):
                     await apply_batch(engine, b"table", batch(1, 2, b"more"))
             await apply_batch(engine, b"table", batch(1, 2, b"more"))
-            assert [one.next for one in engine.positions(b"table")] == [2]
+            assert [position.next for position in engine.positions(b"table")] == [2]
 
     asyncio.run(run())
 

@@ -325,7 +325,7 @@ class Group:
             self._election_ms = now + (0 if len(self.known) == 1 else self._random.randint(0, 1500))
         if now >= self._election_ms:
             self._election_ms = None
-            most = max(self.stored[one.id] for one in voters)
+            most = max(self.stored[voter.id] for voter in voters)
             self.lead(self._random.choice([n for n in voters if self.stored[n.id] == most]))
 
     def lead(self, node: Node) -> None:
@@ -333,7 +333,7 @@ class Group:
         self.leader = self.known[node.id] = node.id
         self._heard_ms[node.id] = self._simulation.now
         self.stored[node.id] = len(self.log)
-        for request in [one for one in self._requests if self._random.random() < 0.3]:
+        for request in [request for request in self._requests if self._random.random() < 0.3]:
             self._requests.remove(request)
             self._respond(request, Unavailable("overwritten by another leader's entry"))
 

@@ -139,7 +139,9 @@ class Simulation:
 
     def majority_with(self, node: Node) -> list[Node]:
         """Return the nodes that *node* reaches, including itself; none without a majority."""
-        found = [one for one in self.nodes.values() if one.is_up and self.connected(node, one)]
+        found = [
+            other for other in self.nodes.values() if other.is_up and self.connected(node, other)
+        ]
         return found if node.is_up and 2 * len(found) > len(self.nodes) else []
 
     def delay_ms(self) -> int | None:

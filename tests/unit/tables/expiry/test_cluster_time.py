@@ -52,7 +52,7 @@ def test_drifting_clocks_stay_synchronized_and_correct() -> None:
             clock.now_ms = now_ms
         for node, time in enumerate(times):
             reported_ms = time.time_to_report(
-                [one for one in range(3) if one != node], leads=node == leader
+                [number for number in range(3) if number != node], leads=node == leader
             )
             for other in times:
                 if other is not time:

@@ -52,7 +52,9 @@ def stream(engine: Engine, **fields: object) -> AsyncGenerator[bytes]:
 
 def marks(*pages: bytes | RangeResponse) -> bytes:
     """Return the first byte of each value."""
-    decoded = [RangeResponse.FromString(one) if isinstance(one, bytes) else one for one in pages]
+    decoded = [
+        RangeResponse.FromString(page) if isinstance(page, bytes) else page for page in pages
+    ]
     return b"".join(pair.value[:1] for page in decoded for pair in page.kvs)
 
 

@@ -203,7 +203,7 @@ def test_steps_that_earlier_version_proposed_are_one_change(
             )
 
         for start in range(0, 2 * step + 1, 10_000):
-            batch = [{"key": b"a%06d" % (start + one)} for one in range(10_000)]
+            batch = [{"key": b"a%06d" % (start + number)} for number in range(10_000)]
             before = await propose(engine, type=Command.PUT_BATCH, batch=batch)
         for start in 0, step, 2 * step:
             await take_step(start, 2 * step + 5)

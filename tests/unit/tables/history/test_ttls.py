@@ -47,7 +47,7 @@ async def state(engine: Engine, **fields: object) -> list[tuple[bytes, bytes, in
 async def listed(engine: Engine, **fields: object) -> list[tuple[int, bytes]]:
     request = ChangesRequest(table=TABLE, limit=1000, **fields)
     changes = (await HistoryService(engine).changes(request, caller())).changes
-    return [(one.revision, one.key) for one in reversed(changes)]
+    return [(change.revision, change.key) for change in reversed(changes)]
 
 
 async def roll_back(engine: Engine, revision: int) -> RollbackResponse:
@@ -89,7 +89,7 @@ def test_rollback_brings_back_key_that_added_ttl_has_expired(tmp_path: Path) -> 
             await take(engine, "add TTL", b"key", ms=1000)
             await wait_until_async(lambda: not pairs(engine))
             found = await HistoryService(engine).changes(ChangesRequest(table=TABLE), caller())
-            kinds = [HistoryChange.Kind.Name(one.kind) for one in found.changes]
+            kinds = [HistoryChange.Kind.Name(change.kind) for change in found.changes]
             assert kinds == ["EXPIRE", "TTL_ADDED", "PUT"]
             revision = (await roll_back(engine, good)).header.revision
             assert await state(engine) == [(b"key", b"kept", revision, False)]

@@ -111,8 +111,8 @@ async def load_documents(engine: Engine, table: bytes, *, is_compressed: bool) -
 
 
 async def protect_deletions(engine: Engine, deletions: list[Command]) -> None:
-    for one in deletions:
-        await protect(engine, key=one.kv.key, range_end=one.range_end)
+    for deletion in deletions:
+        await protect(engine, key=deletion.kv.key, range_end=deletion.range_end)
 
 
 ALL_AT_ONCE = [delete(b"\0", b"\0")]
@@ -378,6 +378,8 @@ async def test_points_of_the_leader_cluster_are_bounded(engine: Engine) -> None:
     (point,) = history.points[TABLE]
     assert point.byte_count == 3
     assert point.until_ms <= history.now_ms() + 1000 * limits.undo_heard_s_max
-    history.hear_points(UndoPoint(b"%d" % (one // 100), one, endless, 1) for one in range(2000))
+    history.hear_points(
+        UndoPoint(b"%d" % (number // 100), number, endless, 1) for number in range(2000)
+    )
     counts = [len(some) for some in history.points.values()]
     assert (max(counts), sum(counts)) == (limits.undo_points_per_table_max, limits.undo_points_max)

@@ -30,7 +30,9 @@ def native(handler: ReadHandler, *requests: TxnRequest) -> list[bytes | None]:
 
 
 def reads(table: bytes, *ranges: dict, **more: object) -> TxnRequest:
-    return TxnRequest(table=table, success=[{"request_range": one} for one in ranges], **more)
+    return TxnRequest(
+        table=table, success=[{"request_range": key_range} for key_range in ranges], **more
+    )
 
 
 options = st.sampled_from([{}, {}, {"keys_only": True}, {"count_only": True}, {"limit": 1}])

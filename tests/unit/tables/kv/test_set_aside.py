@@ -86,8 +86,8 @@ class Node(ExitStack):
 
     def load_all(self) -> None:
         while self.loader.step():
-            for one in self._peers:
-                one.exchange()
+            for peer in self._peers:
+                peer.exchange()
 
 
 def send(peer: Peer, method: str, request: object, *headers: tuple[bytes, bytes]) -> Response:

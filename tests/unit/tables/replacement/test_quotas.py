@@ -105,7 +105,7 @@ async def test_rejected_kafka_batch_keeps_its_position(engine):
     assert (engine.positions(TABLE), list(pairs(engine))) == ([], [b"a"])
     await set_quota(engine, max_keys=3)
     await apply_batch(engine, TABLE, batch.SerializeToString())
-    assert [one.next for one in engine.positions(TABLE)] == [2]
+    assert [position.next for position in engine.positions(TABLE)] == [2]
 
 
 @on_engine

@@ -63,7 +63,7 @@ async def test_random_replacements_match_a_model_and_roll_back(engine, swaps):
 async def test_unchanged_keys_keep_their_revisions(engine):
     first = (await replace(engine, rows(3))).header.revision
     second = (await replace(engine, rows(3) | {b"001": b"new"})).header.revision
-    assert [one.mod_revision for one in (await read(engine)).kvs] == [first, second, first]
+    assert [pair.mod_revision for pair in (await read(engine)).kvs] == [first, second, first]
     again = await replace(engine, rows(3) | {b"001": b"new"})
     assert (again.header.revision, counts(again)) == (0, (0, 0, 0, 3))
 
@@ -74,7 +74,7 @@ async def test_history_names_a_swap(engine, monkeypatch):
     monkeypatch.setattr(limits, "replacement_changes_bytes_max", 20)
     done = await replace(engine, rows(3, b"new"))
     found = await HistoryService(engine).changes(ChangesRequest(table=TABLE, limit=1), caller())
-    assert [(one.kind, one.revision) for one in found.changes] == [
+    assert [(change.kind, change.revision) for change in found.changes] == [
         (HistoryChange.TABLE_REPLACED, done.header.revision)
     ]
 
@@ -83,7 +83,7 @@ async def test_history_names_a_swap(engine, monkeypatch):
 async def test_new_ttl_is_a_change(engine, swaps):
     for ttl_ms in 100_000, 900_000:
         assert (await (await Staged(engine).write(rows(2), ttl_ms)).commit()).header.revision
-    assert all(one.deadline_ms > engine.time_ms() + 800_000 for one in (await read(engine)).kvs)
+    assert all(pair.deadline_ms > engine.time_ms() + 800_000 for pair in (await read(engine)).kvs)
 
 
 @pytest.mark.parametrize(

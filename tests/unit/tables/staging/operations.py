@@ -111,7 +111,7 @@ class Refill(Operation):
         staged = StagedTable(self.engine, replica, self.purpose)
         batch = [KeyValue(key=key, value=value) for key, value in self.rows.items()]
         commands = (Command(type=Command.PUT_BATCH, batch=one) for one in (batch[:1], batch[1:]))
-        await staged.append([staged.step(one.SerializeToString()) for one in commands])
+        await staged.append([staged.step(command.SerializeToString()) for command in commands])
         await staged.finish(Command(positions=sources_of([Position("topic", 0, 5, 5, 0, b"")])))
 
     def expected(self, before):
@@ -129,7 +129,7 @@ class FollowerCopy(Operation):
             self.engine.tables.note_origin(TABLE)
 
     async def run(self):
-        records = [as_key_value(one) for one in self.source.records.values()]
+        records = [as_key_value(record) for record in self.source.records.values()]
         position = {"incarnation": CLUSTER, "revision": newest(self.engine) + 10}
 
         async def chunks(request):
@@ -170,7 +170,9 @@ class Rollback(Operation):
         def is_selected(key):
             return key.startswith(self.prefix) and key not in LOCKS
 
-        earlier = {key: one for key, one in contents(self.source.keys).items() if is_selected(key)}
+        earlier = {
+            key: content for key, content in contents(self.source.keys).items() if is_selected(key)
+        }
         return {key: one for key, one in before.items() if not is_selected(key)} | earlier
 
 

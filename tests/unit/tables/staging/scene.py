@@ -27,11 +27,15 @@ class Observed(NamedTuple):
 
     @property
     def leases(self):
-        return {key: one for key, one in self.records.items() if key.startswith(leases.PREFIX)}
+        return {
+            key: record for key, record in self.records.items() if key.startswith(leases.PREFIX)
+        }
 
     @property
     def keys(self):
-        return {key: one for key, one in self.records.items() if not key.startswith(leases.PREFIX)}
+        return {
+            key: record for key, record in self.records.items() if not key.startswith(leases.PREFIX)
+        }
 
 
 def observe(engine):
@@ -39,7 +43,7 @@ def observe(engine):
     with engine.snapshot() as snapshot:
         if (table := snapshot.find(TABLE)) is None:
             return None
-        records = {one.key: one for one in stored_pairs(snapshot, table.table_id)}
+        records = {pair.key: pair for pair in stored_pairs(snapshot, table.table_id)}
         assert table.key_count == len(records)
         return Observed(table, records, snapshot.positions(table.group))
 
@@ -96,7 +100,9 @@ async def roll_back(engine, revision, prefix=b"k/", **fields):
 
 
 def contents(records):
-    return {key: (one.value, one.lease, one.deadline_ms) for key, one in records.items()}
+    return {
+        key: (record.value, record.lease, record.deadline_ms) for key, record in records.items()
+    }
 
 
 def check_like_writes(before, after):

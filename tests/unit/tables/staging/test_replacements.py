@@ -94,7 +94,7 @@ async def test_keys_are_new_after_a_delete_that_one_entry_cannot_follow(engine, 
         assert (await paused.finish()).is_swapped
     records = observe(engine).records.values()
     assert len(records) == 12_000 + len(KEYS)
-    assert min(one.create_revision for one in records) > deleted
+    assert min(record.create_revision for record in records) > deleted
 
 
 @pytest.mark.long
@@ -169,7 +169,7 @@ async def test_staged_ttl_leaves_no_trace_in_history(engine, is_stated):
         Command(type=Command.PUT_BATCH, batch=[KeyValue(key=KEYS[0], value=b"staged")]),
         Command(type=Command.ADD_TTL, kv=ttl),
     ]
-    await staged.append([staged.step(one.SerializeToString()) for one in commands])
+    await staged.append([staged.step(command.SerializeToString()) for command in commands])
     assert history_bytes(engine) == before
     assert observe(engine).table.era.changed <= revision
     await staged.finish(Command())

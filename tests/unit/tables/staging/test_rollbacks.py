@@ -88,7 +88,9 @@ async def test_expiry_is_no_conflict(engine, pauses):
         b"k/lasting": (b"good", 0, 0),
         b"k/shortened": (b"good", 0, later_ms),
     }
-    assert all(one.create_revision > spoiled and one.version == 1 for one in records.values())
+    assert all(
+        record.create_revision > spoiled and record.version == 1 for record in records.values()
+    )
 
 
 @pytest.mark.parametrize("force", [False, True])
@@ -125,7 +127,7 @@ async def test_written_ttls_are_undone_but_renewals_are_not(engine, both_sizes):
         renewal = KeyValue(key=b"k/renewed", deadline_ms=deadline_ms + 9 - changed)
         await write(engine, Command(type=Command.TOUCH, kv=renewal))
         assert (await roll_back(engine, good)).changed == changed
-    assert [one.deadline_ms - deadline_ms for one in observe(engine).keys.values()] == [0, 9, 0]
+    assert [other.deadline_ms - deadline_ms for other in observe(engine).keys.values()] == [0, 9, 0]
 
 
 @on_engine
@@ -198,7 +200,7 @@ async def test_keys_get_a_later_revision_if_writes_reach_the_reserved_one(engine
     others = [expiring(b"other/%d" % number, b"", later_ms) for number in range(20)]
     revision = (await interrupted(engine, good, pauses, *others)).header.revision
     lock, plain, *rest = (
-        (one.create_revision, one.mod_revision) for one in observe(engine).keys.values()
+        (key.create_revision, key.mod_revision) for key in observe(engine).keys.values()
     )
     assert (lock, plain) == ((revision, revision), (good - 1, revision))
     assert len(set(rest)) == len(others)

@@ -63,7 +63,9 @@ class Model:
                 self._put(key, b"%d" % (int(before) + command.by), revision, KEPT)
         elif command.type == Command.TOUCH:
             most = command.pairs_max if command.range_end else 0
-            selected = [one for one in sorted(self.pairs) if selects(key, command.range_end, one)]
+            selected = [
+                pair for pair in sorted(self.pairs) if selects(key, command.range_end, pair)
+            ]
             for one in selected[: most or None]:
                 pair = self.pairs[one]
                 if pair.deadline_ms:
@@ -105,7 +107,7 @@ class Model:
         self.pairs[key].CopyFrom(pair)
 
     def _delete(self, key: bytes, end: bytes, revision: int, most: int | None = None) -> None:
-        for one in sorted(one for one in self.pairs if selects(key, end, one))[:most]:
+        for one in sorted(pair for pair in self.pairs if selects(key, end, pair))[:most]:
             del self.pairs[one]
             self.changes.append(Change(deleted=one, revision=revision))
 
@@ -163,8 +165,8 @@ def reported(
             )
             assert last == max(after, len(history))
     responses = [WatchResponse.FromString(one) for one in found]
-    assert [one.revision for one in responses] == [len(history)] * len(responses)
-    return [change for one in responses for change in one.changes]
+    assert [response.revision for response in responses] == [len(history)] * len(responses)
+    return [change for result in responses for change in result.changes]
 
 
 txn_that_remakes = txn_of([], [put_op(b"a", b"1"), delete_op(b"a", b""), put_op(b"a", b"2")], [])
@@ -203,7 +205,7 @@ def test_changes_match_model(
             log.group(GROUP).append(entries_of(history))
             log.flush()
             wait_until(lambda: log.last_index(GROUP) == len(history))
-        assert applier.key_values() == [model.pairs[one] for one in sorted(model.pairs)]
+        assert applier.key_values() == [model.pairs[pair] for pair in sorted(model.pairs)]
         for selected in ((END, END), (key, range_end)):
             expected = model.reported(
                 after, *selected, keys_only=keys_only, newest_only=newest_only
@@ -250,7 +252,7 @@ def test_small_range_delete_is_reported_as_keys_and_large_as_range(tmp_path: Pat
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(*history)
         changes = reported(machine, history, after=1)
-    assert changes[:most] == [Change(deleted=one.key, revision=2) for one in pairs[:most]]
+    assert changes[:most] == [Change(deleted=pair.key, revision=2) for pair in pairs[:most]]
     assert changes[most] == Change(deleted=pairs[most].key, range_end=END, revision=3)
     assert [change.deleted for change in changes[most + 1 :]] == [b"", b"a"]
 
@@ -260,14 +262,14 @@ def test_range_deletes_in_one_entry_share_key_byte_limit(tmp_path: Path) -> None
     count = limits.deleted_keys_bytes_max // size * 2
     pairs = [KeyValue(key=b"%0*d" % (size, number)) for number in range(count)]
     filled = Command(type=Command.PUT_BATCH, batch=pairs)
-    deletes = [delete(one.key, one.key + b"\0") for one in pairs]
+    deletes = [delete(pair.key, pair.key + b"\0") for pair in pairs]
     history = [filled, Command(type=Command.SEQUENCE, sequence=deletes)]
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(*history)
         noted = ReadSnapshot(machine.environment).deleted_keys(GROUP, 1, 2)
         changes = reported(machine, history, after=1)
     assert len(noted[2]) <= limits.deleted_keys_bytes_max
-    assert [change.deleted for change in changes] == [one.key for one in pairs]
+    assert [change.deleted for change in changes] == [pair.key for pair in pairs]
     assert not changes[0].range_end
     assert changes[-1].range_end
 

@@ -128,7 +128,9 @@ def test_each_response_yields_table_state_at_its_revision(
                 assert position[:2] == (response.revision, INCARNATION)
         assert table_after(received) == tables[-1]
         if not newest_only:
-            assert received == [change for one in history.responses() for change in one.changes]
+            assert received == [
+                change for result in history.responses() for change in result.changes
+            ]
 
 
 @pytest.mark.parametrize("later", [put(b"k", b"new"), delete(b"k")], ids=["put", "delete"])
