@@ -63,7 +63,7 @@ HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
 QUOTED = re.compile(r"`(\w+)`")
 MAKEFILE = "".join(path.read_text() for path in [ROOT / "Makefile", *ROOT.glob("tools/make/*.mk")])
 # A code block of a page, optionally preceded by the name of the file that it belongs in.
-CHUNK = re.compile(r"(?:^`(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+CODE_BLOCK = re.compile(r"(?:^`(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COLOUR = re.compile(r"\x1b\[[\d;]*m")  # ANSI colour codes, which Maven prints
 READY = re.compile(r"gRPC and REST on https://[\w.]+:(\d+)")
 SERVICES = dict(regatta_pb2.DESCRIPTOR.services_by_name)
@@ -449,7 +449,7 @@ def test_quick_start_works_verbatim(tmp_path: Path, heading: str, programs: list
         page = page.replace(*address)
         for path in filter(Path.is_file, (checkout / "docs/examples").rglob("*")):
             path.write_text(path.read_text().replace(*address).replace(*etcd_address))
-        shell(tmp_path, next(text for _, kind, text in CHUNK.findall(page) if kind == "sh"))
+        shell(tmp_path, next(text for _, kind, text in CODE_BLOCK.findall(page) if kind == "sh"))
         section = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
         follow(tmp_path / "hello", section, tmp_path / "bin")
 
@@ -465,7 +465,7 @@ def write_protoc(directory: Path) -> None:
 
 def follow(directory: Path, section: str, programs: Path) -> None:
     """Create the files of a section, run its commands, and check the documented output."""
-    chunks = CHUNK.findall(section)
+    chunks = CODE_BLOCK.findall(section)
     for name, _, text in chunks:
         if name:
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
