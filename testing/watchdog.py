@@ -78,6 +78,8 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Set a timeout for the teardown, too: pytest-timeout cancels its timer when a test fails."""
     is_cancelled = not signal.getitimer(signal.ITIMER_REAL)[0]
     if is_cancelled and (settings := item.stash.get(SETTINGS, None)):
+        # The method "thread" has no process timer. Its timer would be lost, and end a later test.
+        item.ihook.pytest_timeout_cancel_timer(item=item)
         item.ihook.pytest_timeout_set_timer(item=item, settings=settings)
 
 

@@ -22,7 +22,7 @@ def pytest_configure(config):
     config.pluginmanager.register(watchdog)
 """
 SUITE = """
-import ctypes, os, time
+import ctypes, os, threading, time
 import pytest
 
 pytestmark = pytest.mark.xdist_group("all")
@@ -32,7 +32,11 @@ def slow():
     yield
     time.sleep(600)
 
-def test_before(): pass
+@pytest.mark.timeout(600, method="thread")
+def test_with_timer_thread(): pass
+
+def test_no_timer_is_left():
+    assert not any(isinstance(thread, threading.Timer) for thread in threading.enumerate())
 
 @pytest.mark.timeout(3)
 def test_lock():
@@ -72,4 +76,4 @@ def test_hung_or_crashed_test_fails_and_other_tests_run(tmp_path: Path) -> None:
         ("test_fault", "Fatal Python error", "test_fault"),
     ]
     assert "Failed: Timeout (>3.0s) from pytest-timeout" in output
-    assert re.search("3 failed, 2 passed, 1 error in", output)
+    assert re.search("3 failed, 3 passed, 1 error in", output)
