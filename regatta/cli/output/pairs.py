@@ -32,16 +32,21 @@ def add_format_flag(parser: argparse.ArgumentParser) -> None:
     results.add_flag(parser, FORMATS, default=None, text=text)
 
 
-def print_pairs(pairs: "Iterable[Pair]", form: str | None, what: str) -> None:
-    """Stream keys, values or both. The default format depends on whether output is a terminal."""
+def print_pairs(
+    pairs: "Iterable[Pair]", form: str | None, what: str, added: results.Fields | None = None
+) -> None:
+    """Stream keys, values or both. The default format depends on whether output is a terminal.
+
+    Each JSON object also gets the fields in *added*.
+    """
     if form is None:
         form = "raw" if what == VALUE and not is_terminal() else "text"
     if what == PAIRS and form in ("raw", "raw0"):
         what = VALUE
     if form == "json" and what != VALUE:
-        write(as_list(as_json(pairs, what)))
+        write(as_list(as_json(pairs, what, added)))
     elif form in ("json", "jsonl"):
-        write(as_json(pairs, what))
+        write(as_json(pairs, what, added))
     elif form == "table":
         write(as_table(pairs, what))
     elif is_terminal():
@@ -66,12 +71,16 @@ def as_stored(pairs: "Iterable[Pair]", what: str, end: bytes) -> Iterator[bytes]
         yield b"\t".join(PARTS[what](pair)) + end
 
 
-def as_json(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
+def as_json(
+    pairs: "Iterable[Pair]", what: str, added: results.Fields | None = None
+) -> Iterator[bytes]:
     """Yield a JSON object for each key, one per line."""
     from regatta.cli.formats.json_lines import field, to_json, version_fields
 
     for pair in pairs:
         facts = field("key", pair.key) | version_fields(pair, keys_only=what == KEYS)
+        if added:
+            facts.update(added)
         yield to_json(facts).encode() + b"\n"
 
 

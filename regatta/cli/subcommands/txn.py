@@ -13,7 +13,6 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import CONDITION_FALSE, SUCCESS
 from regatta.cli.formats import encoding, txn_language
 from regatta.cli.formats.input_files import opened
-from regatta.cli.formats.json_lines import field, version_fields
 from regatta.cli.formats.txn_language import EXISTS, Comparison, Operation
 from regatta.cli.output import results
 from regatta.cli.output.pairs import PAIRS, add_format_flag, print_pairs
@@ -57,15 +56,19 @@ def run(arguments: Sequence[str]) -> int:
             otherwise=map(operation, asked.otherwise),
         )
     pairs = [pair for result in done.results for pair in result.pairs]
-    names = {step.name for step in (asked.then if done.succeeded else asked.otherwise)}
-    if results.is_json(options) and names - {"get"}:
-        # Scripts take each item for the result of a get, so the revision is an item only without.
-        items = [field("key", pair.key) | version_fields(pair) for pair in pairs]
-        items = items if "get" in names else [{}]
-        results.print_result(options, [item | {"revision": done.revision} for item in items])
+    branch = asked.then if done.succeeded else asked.otherwise
+    written = {"revision": done.revision} if any(step.name != "get" for step in branch) else {}
+    # Scripts take each item for a key, unless no branch reads one.
+    if written and results.is_json(options) and not has_get(asked):
+        results.print_result(options, [written])
     else:
-        print_pairs(pairs, options.format, PAIRS)
+        print_pairs(pairs, options.format, PAIRS, written)
     return SUCCESS if done.succeeded else CONDITION_FALSE
+
+
+def has_get(asked: txn_language.Txn) -> bool:
+    """Return whether either branch reads a key."""
+    return any(step.name == "get" for step in (*asked.then, *asked.otherwise))
 
 
 def read_txn(file: BinaryIO, decode: encoding.Decode) -> txn_language.Txn:

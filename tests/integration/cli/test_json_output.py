@@ -219,6 +219,31 @@ def test_released_output_is_unchanged(run: Shell, node: Daemon, place: Path) -> 
     assert run("load released array")["key_count"] == 2
 
 
+@pytest.mark.parametrize("form", ["json", "jsonl"])
+@pytest.mark.parametrize(
+    ("steps", "code", "keys"),
+    [
+        ("then put b 1; else get a", SUCCESS, []),
+        ("then del b; then get none", SUCCESS, []),
+        ("then put b 1; then get a", SUCCESS, ["a"]),
+        ("if exists none; then get a; else put b 1", CONDITION_FALSE, []),
+        ("if exists none; then put b 1; else get a", CONDITION_FALSE, ["a"]),
+        ("if exists none; then put b 1", CONDITION_FALSE, []),
+        ("if exists none; else put b 1", CONDITION_FALSE, [None]),
+        ("then put b 1; else del b", SUCCESS, [None]),
+    ],
+)
+def test_every_item_of_a_transaction_with_a_get_is_a_key(
+    run: Shell, node: Daemon, place: Path, form: str, steps: str, code: int, keys: list[str | None]
+) -> None:
+    run.use(node)
+    run("put branches a 1")
+    (place / "steps").write_text(steps.replace("; ", "\n"))
+    out = run.text(f"txn branches steps -o {form}", code)
+    items = json.loads(out) if form == "json" else map(json.loads, out.splitlines())
+    assert [item.get("key") for item in items] == keys
+
+
 @pytest.mark.parametrize(
     ("flag", "is_time"),
     [("'--from=10m ago'", True), ("--end=yesterday", True), ("--start=2020-01-01", False)],
