@@ -1164,20 +1164,22 @@ class TopicProblem(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., table: _Optional[str] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., is_blocked: _Optional[bool] = ...) -> None: ...
 
 class TableStatus(_message.Message):
-    __slots__ = ("logSize", "dbSize", "leader", "raftIndex", "raftTerm", "raftAppliedIndex")
+    __slots__ = ("logSize", "dbSize", "leader", "raftIndex", "raftTerm", "raftAppliedIndex", "is_faulty")
     LOGSIZE_FIELD_NUMBER: _ClassVar[int]
     DBSIZE_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     RAFTINDEX_FIELD_NUMBER: _ClassVar[int]
     RAFTTERM_FIELD_NUMBER: _ClassVar[int]
     RAFTAPPLIEDINDEX_FIELD_NUMBER: _ClassVar[int]
+    IS_FAULTY_FIELD_NUMBER: _ClassVar[int]
     logSize: int
     dbSize: int
     leader: str
     raftIndex: int
     raftTerm: int
     raftAppliedIndex: int
-    def __init__(self, logSize: _Optional[int] = ..., dbSize: _Optional[int] = ..., leader: _Optional[str] = ..., raftIndex: _Optional[int] = ..., raftTerm: _Optional[int] = ..., raftAppliedIndex: _Optional[int] = ...) -> None: ...
+    is_faulty: bool
+    def __init__(self, logSize: _Optional[int] = ..., dbSize: _Optional[int] = ..., leader: _Optional[str] = ..., raftIndex: _Optional[int] = ..., raftTerm: _Optional[int] = ..., raftAppliedIndex: _Optional[int] = ..., is_faulty: _Optional[bool] = ...) -> None: ...
 
 class ListMembersRequest(_message.Message):
     __slots__ = ()

@@ -46,8 +46,8 @@ class Refilled(NamedTuple):
     skipped_count: int  # records that cannot be decoded or stored
 
 
-class TableStatus(NamedTuple):
-    """The status of one node's replica of a table."""
+class TableStatusFields(NamedTuple):
+    """The tuple fields of a TableStatus."""
 
     log_bytes: int
     data_bytes: int
@@ -55,6 +55,13 @@ class TableStatus(NamedTuple):
     term: int
     committed_index: int
     applied_index: int
+
+
+class TableStatus(TableStatusFields):
+    """The status of one node's replica of a table."""
+
+    # It differs from the majority, is damaged, or has stopped. None if the node is too old to tell.
+    is_faulty: bool | None = None
 
 
 class TopicProblem(NamedTuple):
@@ -281,15 +288,19 @@ def to_diverged_table(message: Any) -> DivergedTable:
     return table
 
 
+def to_table_status(message: Any) -> TableStatus:
+    """Convert a TableStatus message."""
+    table = TableStatus(
+        *(message.logSize, message.dbSize, message.leader),
+        *(message.raftTerm, message.raftIndex, message.raftAppliedIndex),
+    )
+    table.is_faulty = message.is_faulty if message.HasField("is_faulty") else None
+    return table
+
+
 def to_status(message: Any) -> Status:
     """Convert a StatusResponse message."""
-    tables = {
-        name: TableStatus(
-            *(table.logSize, table.dbSize, table.leader),
-            *(table.raftTerm, table.raftIndex, table.raftAppliedIndex),
-        )
-        for name, table in message.tables.items()
-    }
+    tables = {name: to_table_status(table) for name, table in message.tables.items()}
     status = Status(message.id, message.version, tables, list(message.errors))
     status.topic_problems = [
         TopicProblem(

@@ -6,12 +6,15 @@ without that node, and one of them must lead, before anything is replaced.
 
 import argparse
 import hashlib
+import heapq
 import math
 import os
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from regatta.base import clock
@@ -26,7 +29,7 @@ from regatta.cli.output.commands import command_line
 from regatta.cli.output.text import print_notice, print_text
 
 if TYPE_CHECKING:
-    from regatta_client import Client, MemberStatus
+    from regatta_client import Client, MemberStatus, Table
 
 DESCRIPTION = """\
 Replace a node's replica of a table with a snapshot from the other nodes, such as a replica that
@@ -34,8 +37,8 @@ differs. The table stays readable and writable.
 
 The command first reads the table from every node, and changes nothing unless a majority of the
 voters agree without the given node. It moves the Raft leadership to one of them, waits for the
-snapshot, and compares the keys, values and revisions again. It reaches the nodes at their
-advertised client URLs, unless --address lists them."""
+snapshot, and compares the keys, values, revisions and expiry times again. It reaches the nodes at
+their advertised client URLs, unless --address lists them."""
 UNCHANGED = "Nothing was changed."
 UNREADABLE = ("DATA_LOSS", "UNAVAILABLE", "DEADLINE_EXCEEDED")  # the fault of one replica
 attempts_max = 10  # to read one revision from all nodes
@@ -120,10 +123,10 @@ def repair_table(
     node, name = options.id, table_name(table)
     before = compare(clients, table, node, UNCHANGED)
     voters = [member.id for member in members.values() if member.role == "voter"]
-    sources = majority(clients, before, voters, node, table)
+    sources = majority(before, faulty_nodes(clients, table), voters, node, table)
     move_leadership(clients[node], table, [members[source] for source in sources], found.timeout_s)
     print_notice(f"regatta: node {node} is fetching a snapshot of {name}")
-    # Unlike that of regatta.v1, this method never deletes keys.
+    # Unlike that of regatta.v1, this method never deletes keys, and no version ignores the table.
     clients[node]._nodes.call(
         *("/maintenance.v1.Maintenance/Reset", ResetRequest(table=table), ResetResponse),
         timeout_s=options.timeout or math.inf,
@@ -150,6 +153,27 @@ def repair_table(
     }
 
 
+def faulty_nodes(clients: Clients, table: bytes) -> set[int]:
+    """Return the nodes that find fault with their replica, or have none yet.
+
+    Their own comparison covers more than a client can read, such as the positions in topics.
+    Raises CommandError if a node is too old to tell.
+    """
+    faulty = set()
+    for node, client in sorted(clients.items()):
+        status = client.status()
+        replica = status.tables.get(listed_name(table))
+        if replica is not None and replica.is_faulty is None:
+            raise CommandError(
+                f"node {node} runs a version ({printable(status.version)}) that does not report "
+                f"whether its replica of {table_name(table)} is healthy",
+                f"{UNCHANGED} Upgrade all nodes of the cluster, and run the command again.",
+            )
+        if replica is None or replica.is_faulty:
+            faulty.add(node)
+    return faulty
+
+
 def compare(clients: Clients, table: bytes, node: int, outcome: str) -> ReplicaDigests:
     """Read all replicas at the newest revision of a node other than *node*, if there is one.
 
@@ -159,18 +183,17 @@ def compare(clients: Clients, table: bytes, node: int, outcome: str) -> ReplicaD
 
     for _ in range(attempts_max):
         revision = newest_revision(
-            [clients[client] for client in sorted(clients, key=node.__eq__)], table
+            [clients[member_id] for member_id in sorted(clients, key=node.__eq__)], table
         )
         with ThreadPoolExecutor(len(clients)) as pool:
             reads = {
-                client: pool.submit(digest_of, clients[client], table, revision)
-                for client in clients
+                member_id: pool.submit(digest_of, clients[member_id], table, revision)
+                for member_id in clients
             }
         with suppress(OutOfRange):  # a node's history does not reach back to it
-            digests = {member_id: read.result() for member_id, read in reads.items()}
-            return ReplicaDigests(
-                revision, {member_id: digest for member_id, digest in digests.items() if digest}
-            )
+            digests = {one: read.result() for one, read in reads.items()}
+            digests = {one: digest for one, digest in digests.items() if digest}
+            return ReplicaDigests(revision, with_expiry_times(digests, clients, table))
     raise CommandError(
         f"cannot read one revision of {table_name(table)} from all nodes",
         f"{outcome} If the table's history is off, pause its writers, and run the command again.",
@@ -194,7 +217,7 @@ def newest_revision(clients: Sequence["Client"], table: bytes) -> int:
 def digest_of(client: "Client", table: bytes, revision: int) -> bytes:
     """Return a digest of one replica; empty if it is damaged or unavailable.
 
-    Expiry times are left out, since a touch changes them but not a key's revisions.
+    Expiry times are left out, since they have no history.
     """
     from regatta_client import RegattaError
 
@@ -210,13 +233,56 @@ def digest_of(client: "Client", table: bytes, revision: int) -> bytes:
     return digest.digest()
 
 
+def with_expiry_times(
+    digests: dict[int, bytes], clients: Clients, table: bytes
+) -> dict[int, bytes]:
+    """Return the digests, changed where otherwise equal replicas differ in an expiry time."""
+    replicas = {
+        node: clients[node].table(table)
+        for node, digest in digests.items()
+        if [*digests.values()].count(digest) > 1
+    }
+    digests = dict(digests)
+    for key in disputed_keys([*replicas.values()]):
+        # A renewal between the reads of two replicas also changes the second round.
+        first, second = (
+            {node: expiry_of(replica, key) for node, replica in replicas.items()} for _ in range(2)
+        )
+        if first == second:
+            for node, expiry in first.items():
+                digests[node] = hashlib.sha256(digests[node] + expiry).digest()
+    return digests
+
+
+def disputed_keys(replicas: Sequence["Table"]) -> Iterator[bytes]:
+    """Yield the keys whose expiry times differ between replicas, or changed during the scans."""
+    scans = [
+        (
+            (pair.key, pair.deadline_ms)
+            for pair in replica.scan(keys_only=True, linearizable=True)
+            if pair.deadline_ms
+        )
+        for replica in replicas
+    ]
+    for key, group in groupby(heapq.merge(*scans), itemgetter(0)):
+        found = list(group)
+        if found.count(found[0]) < len(replicas):
+            yield key
+
+
+def expiry_of(replica: "Table", key: bytes) -> bytes:
+    """Return the current revision and expiry time of a key; empty if it does not exist."""
+    pair = replica.get(key, linearizable=True)
+    return b"" if pair is None else b"%d %d" % (pair.mod_revision, pair.deadline_ms)
+
+
 def majority(
-    clients: Clients, found: ReplicaDigests, voters: Sequence[int], node: int, table: bytes
+    found: ReplicaDigests, faulty: Container[int], voters: Sequence[int], node: int, table: bytes
 ) -> list[int]:
     """Return the voters that form a majority without *node*. Raises CommandError if none do."""
     groups: dict[bytes, list[int]] = {}
     for voter in sorted(found.digests.keys() & set(voters)):
-        if voter == node or not reports_problem(clients[voter], table):
+        if voter == node or voter not in faulty:
             groups.setdefault(found.digests[voter], []).append(voter)
     largest = max(groups.values(), key=len, default=[])
     sources = [voter for voter in largest if voter != node]
@@ -235,11 +301,6 @@ def majority(
         f"{UNCHANGED} Start the nodes that are down; `regatta status --all` shows them. Otherwise "
         "inspect the data yourself, and replace the node that is wrong.",
     )
-
-
-def reports_problem(client: "Client", table: bytes) -> bool:
-    """Return whether a node finds fault with its replica. Nodes also compare expiry times."""
-    return any(line.startswith(f"table {listed_name(table)}: ") for line in client.status().errors)
 
 
 def move_leadership(
