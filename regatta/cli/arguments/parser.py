@@ -146,9 +146,18 @@ class Parser(argparse.ArgumentParser):
             problem = f'unknown action: "{name.partition("=")[0]}"' if name else "missing action"
             remedy = f"Give one of {', '.join(self.actions)}; see `{self.prog} --help`."
             raise UsageError(problem, remedy)
+        end = [*words, "--"].index("--")
+        words[:end] = [word for word in words[:end] if not self._is_switched_off(word)]
         options, rest = self.actions[name].parse_known_args(words, namespace)
         options.action = name
         return options, rest
+
+    def _is_switched_off(self, word: str) -> bool:
+        """Return whether *word* turns off a switch of any action, as --force=false does."""
+        name, _, value = word.partition("=")
+        flags = [action.flags[name] for action in self.actions.values() if name in action.flags]
+        is_switch = bool(flags) and all(flag.nargs == 0 for flag in flags)
+        return is_switch and not SWITCHED.get(value.lower(), True)
 
     def place_of_action(self, words: Sequence[str]) -> int:
         """Return the index of the first operand, or the number of words if there is none.

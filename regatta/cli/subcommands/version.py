@@ -3,11 +3,13 @@
 from collections.abc import Sequence
 
 from regatta.cli import installation
+from regatta.cli.arguments.flag_names import name_of
 from regatta.cli.arguments.node_settings import node_flags_in
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.exits import SUCCESS
 from regatta.cli.output import results
 from regatta.config import FLAGS
+from regatta.config.flags import HELP_AND_VERSION
 
 DESCRIPTION = "Print the versions of Regatta and Python. `regatta status` shows that of a node."
 
@@ -22,6 +24,7 @@ def run(arguments: Sequence[str]) -> int:
 
 def parser() -> Parser:
     """Build the argument parser."""
-    found = Parser("regatta version", description=DESCRIPTION, others=FLAGS.by_name)
+    own = [name_of(flag) for flag, request in HELP_AND_VERSION.items() if request == "version"]
+    found = Parser("regatta version", description=DESCRIPTION, others=(*FLAGS.by_name, *own))
     results.add_flag(found)
     return found

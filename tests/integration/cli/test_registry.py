@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from regatta.cli import main
+from regatta.cli import installation, main
 from regatta.cli.arguments import moments, sizes, times
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import quotas
@@ -201,6 +201,8 @@ def test_only_released_spellings_are_hidden() -> None:
         ("tables -o json --yes -- delete -a b", "tables delete --yes -o json -- -a b"),
         ("tables --context list create list", "tables create list --context=list"),
         ("tables --deleted -ojson", "tables list --deleted -o json"),
+        ("tables --deleted=false create t --force=0", "tables create t"),
+        ("bench read --keys 1 --value-bytes 0100", "bench read --key-count=1 --value-bytes=100"),
         ("replicas --timeout 1 scale 3", "replicas scale 3 --timeout=1s"),
         ("context", "context list"),
     ],
@@ -209,6 +211,19 @@ def test_released_command_line_keeps_its_meaning(released: str, current: str) ->
     command, *words = released.split()
     parser = module_of(command).parser()
     assert parser.parse_args(words) == parser.parse_args(current.split()[1:])
+
+
+def test_switch_after_two_dashes_is_an_operand() -> None:
+    assert tables.parser().parse_args(["create", "--", "--force=0"]).names == ["--force=0"]
+
+
+@pytest.mark.parametrize(
+    "typed",
+    ["--version", "version --version", "version -v", "version -V", "version --log-level=INFO"],
+)
+def test_released_requests_for_the_version(typed: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main.main(typed.split()) == 0
+    assert capsys.readouterr().out == f"{installation.version()}\n"
 
 
 def test_durations_sizes_and_times_use_the_shared_parsers() -> None:
