@@ -198,7 +198,9 @@ class BuildEach(build_ext):
 
     def build_extensions(self):
         if IS_GCC and PROFILE == "release":
-            self.precompile_header([each for each in self.extensions if len(each.sources) == 1])
+            self.precompile_header(
+                [extension for extension in self.extensions if len(extension.sources) == 1]
+            )
         super().build_extensions()
 
     def precompile_header(self, extensions):
@@ -209,7 +211,9 @@ class BuildEach(build_ext):
         results.mkdir(parents=True)
         shutil.copy(HEADER, header)
         command = [*self.compiler.compiler_so, *(f"-I{path}" for path in self.include_dirs)]
-        for number, flags in enumerate({tuple(each.extra_compile_args) for each in extensions}):
+        for number, flags in enumerate(
+            {tuple(extension.extra_compile_args) for extension in extensions}
+        ):
             subprocess.run([*command, *flags, header, "-o", results / str(number)], check=True)
         for extension in extensions:
             extension.extra_compile_args = [*extension.extra_compile_args, "-include", str(header)]
@@ -217,7 +221,7 @@ class BuildEach(build_ext):
     def run(self):
         super().run()
         # Delete obsolete modules, which would otherwise still be imported and packaged.
-        made = {self.get_ext_filename(one.name) for one in self.extensions}
+        made = {self.get_ext_filename(extension.name) for extension in self.extensions}
         for root in (".", self.build_lib) if self.inplace else (self.build_lib,):
             for path in Path(root, "regatta").rglob("*.so"):
                 if str(path.relative_to(root)) not in made:

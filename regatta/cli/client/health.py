@@ -87,9 +87,9 @@ def health_of(node: int, responses: dict[int, Response], member: "MemberStatus")
     """Derive a node's health from all *responses*; *member* is the first queried node's view."""
     own = responses[node]
     responding = [
-        response
-        for response in sorted(responses)
-        if responses[response].status is not None and response != node
+        other
+        for other in sorted(responses)
+        if responses[other].status is not None and other != node
     ]
     reached_by = [other for other in responding if is_reached(node, responses[other])]
     missing_at = [other for other in responding if other not in reached_by]

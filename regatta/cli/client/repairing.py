@@ -191,8 +191,8 @@ def compare(clients: Clients, table: bytes, node: int, outcome: str) -> ReplicaD
                 for member_id in clients
             }
         with suppress(OutOfRange):  # a node's history does not reach back to it
-            digests = {one: read.result() for one, read in reads.items()}
-            digests = {one: digest for one, digest in digests.items() if digest}
+            digests = {member_id: read.result() for member_id, read in reads.items()}
+            digests = {member_id: digest for member_id, digest in digests.items() if digest}
             return ReplicaDigests(revision, with_expiry_times(digests, clients, table))
     raise CommandError(
         f"cannot read one revision of {table_name(table)} from all nodes",
