@@ -320,8 +320,8 @@ def hidden_spellings_in(text: str) -> list[str]:
     spans = [span for prose in parts[::2] for span in prose.split("`")[1::2]]
     lines = [line for block in parts[1::2] for line in block.splitlines()]
     found = []
-    for piece in (piece for line in spans + lines for piece in re.split(r"[|;&()]", line)):
-        typed = " ".join(piece.split()).rpartition("regatta ")[2]
+    for part in (part for line in spans + lines for part in re.split(r"[|;&()]", line)):
+        typed = " ".join(part.split()).rpartition("regatta ")[2]
         flags = set(re.findall(r"(?<= )--?[a-z-]+", typed.partition(" -- ")[0]))
         for command in LEAVES:
             action = command.split()[-1]
