@@ -15,15 +15,14 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from ssl import create_default_context
 
 from bench.load.drive import Result
-from testing.daemon import Certificate, Server, free_port, other_build
+from bench.load.peers import EtcdNode
+from testing.daemon import Certificate, Server, other_build
 from testing.nodes import make_nodes
 from testing.waiting import wait_until
 
@@ -37,41 +36,6 @@ ROWS = (
     ("read, linearizable", LINEARIZABLE, "8x32", True),
     ("read, linearizable", LINEARIZABLE, "8x32", False),
 )
-
-
-class EtcdNode(Server):
-    """An etcd node with TLS.
-
-    HTTP has its own port, because etcd serves gRPC much faster on a port without it.
-    """
-
-    def __init__(self, directory: Path, certificate: Certificate, program: Path) -> None:
-        super().__init__(directory, certificate)
-        self.program, self.peer_port, self.members = program, free_port(), ""
-        self.http_port = free_port()
-
-    def command(self) -> list[str]:
-        """Return the node's command line."""
-        client, peer = f"https://127.0.0.1:{self.port}", f"http://127.0.0.1:{self.peer_port}"
-        return [
-            *(str(self.program), f"--name=n{self.peer_port}", f"--data-dir={self.directory}/data"),
-            *(f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
-            f"--listen-client-http-urls=https://127.0.0.1:{self.http_port}",
-            *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
-            f"--initial-cluster={self.members}",
-            f"--cert-file={self.certificate.certificate_path}",
-            *(f"--key-file={self.certificate.key_path}", "--log-level=error"),
-        ]
-
-    def leads(self) -> bool:
-        """Return whether the node is the leader, according to its metrics."""
-        context = create_default_context(cafile=str(self.certificate.certificate_path))
-        url = f"https://localhost:{self.http_port}/metrics"
-        try:
-            with urllib.request.urlopen(url, context=context, timeout=5) as response:
-                return b"\netcd_server_is_leader 1" in response.read()
-        except OSError:
-            return False
 
 
 @dataclass
@@ -129,7 +93,7 @@ def etcd(folder: Path, program: Path, stack: ExitStack) -> Cluster:
     for number in range(3):
         (folder / f"etcd-{number}").mkdir()
         nodes.append(EtcdNode(folder / f"etcd-{number}", certificate, program))
-    members = [f"n{node.peer_port}=http://127.0.0.1:{node.peer_port}" for node in nodes]
+    members = [node.member for node in nodes]
     for node in nodes:
         node.members = ",".join(members)
     start([*nodes], stack)
@@ -139,7 +103,7 @@ def etcd(folder: Path, program: Path, stack: ExitStack) -> Cluster:
         return next((place for place, node in enumerate(nodes) if node.leads()), 0)
 
     leader()
-    return Cluster("etcd", "etcd+https", [*nodes], leader)
+    return Cluster("etcd", EtcdNode.scheme, [*nodes], leader)
 
 
 def main() -> None:

@@ -7,14 +7,12 @@ from itertools import islice
 from pathlib import Path
 from statistics import median
 
-import grpc
-
 from bench.history.nodes import transactions
 from bench.isolation.nodes import TIMEOUT_S, Node, Site, seconds_of, wait_for
 from bench.isolation.options import Options, verdict
 from bench.load.packages import read_source
-from regatta.pb.regatta_pb2 import CreateTableRequest, CreateTableResponse, RangeRequest
-from testing.daemon import KV, free_port, unary
+from bench.load.peers import go_regatta_command, has_table
+from testing.daemon import KV
 
 RECORDS, TABLE = 500_000, "packages"
 
@@ -26,15 +24,8 @@ class GoNode(Node):
 
     def command(self) -> list[str]:
         """Return the command line of the server."""
-        raft = f"127.0.0.1:{self.raft_port}"
-        return [
-            *(str(self.program), "leader", f"--api.address=http://127.0.0.1:{self.port}"),
-            *(f"--raft.address={raft}", f"--raft.initial-members=1={raft}"),
-            *(f"--rest.address=http://127.0.0.1:{self.rest_port}", "--replication.enabled=false"),
-            f"--memberlist.address=127.0.0.1:{free_port()}",
-            f"--raft.node-host-dir={self.directory}/raft",
-            f"--raft.state-machine-dir={self.directory}/state-machine",
-        ]
+        address = f"--api.address=http://127.0.0.1:{self.port}"
+        return [*go_regatta_command(self.program, self.directory), address]
 
     def wait_until_serving(self) -> None:
         """Wait until the table can be read, and create it if necessary."""
@@ -42,14 +33,7 @@ class GoNode(Node):
 
     def _has_table(self) -> bool:
         with self.channel() as channel:
-            create = unary(channel, "regatta.v1.Tables", "Create", CreateTableResponse)
-            try:
-                request = RangeRequest(table=TABLE.encode(), key=b"\1", linearizable=True)
-                KV(channel).range(request, timeout=5)
-            except grpc.RpcError:
-                create.future(CreateTableRequest(name=TABLE), timeout=5).exception()
-                return False
-        return True
+            return has_table(channel, TABLE.encode())
 
 
 def records(count: int) -> list[tuple[bytes, bytes]]:

@@ -49,10 +49,15 @@ class Target:
 
     @classmethod
     def of(
-        cls, name: str, server: Server, takes: Callable[[tuple[str, ...]], bool] = everything
+        cls,
+        name: str,
+        server: Server,
+        takes: Callable[[tuple[str, ...]], bool] = everything,
+        scheme: str = "https",
     ) -> "Target":
         """Return the target for a running local server."""
-        url, certificate = f"https://127.0.0.1:{server.port}", server.certificate.certificate_path
+        url = f"{scheme}://127.0.0.1:{server.port}"
+        certificate = server.certificate.certificate_path
         return cls(name, url, str(certificate), server.process_id, takes)
 
 

@@ -1,6 +1,7 @@
 """Benchmarks Regatta, the baseline and any other servers in turn, and prints one table.
 
-    python -m bench.load.table [--runs=3] [--seconds=4] [--pairs=100000] [--only=TEXT]
+    python -m bench.load.table [--runs=3] [--seconds=4] [--pairs=100000] [--only=TEXT]...
+        [--etcd=PROGRAM] [--go-regatta=PROGRAM]
         [--server=NAME,URL[,CERTIFICATE[,PROCESS]]]... [--variant=FLAGS]... [--prototype=FOLDER]
 
 Every server holds the same keys, and every response is checked. The servers run all their threads
@@ -30,6 +31,7 @@ from bench.load import h2load
 from bench.load.drive import UNIMPLEMENTED, Result
 from bench.load.floor import Floor
 from bench.load.pairs import Family
+from bench.load.peers import PEERS
 from bench.load.servers import Baseline, Prototype, Target
 from testing.daemon import Certificate, Daemon, Server
 from testing.program import ProgramError
@@ -244,6 +246,10 @@ def start_all(stack: ExitStack, directory: Path, given: argparse.Namespace) -> l
         filled.append(
             Target.of(f"regatta {flags}".strip(), start(stack, daemon, given.server_cpus))
         )
+    for name, kind in PEERS.items():
+        if program := vars(given)[name]:
+            peer = start(stack, kind(make_directory(name), certificate, program), given.server_cpus)
+            filled.append(Target.of(name, peer, scheme=kind.scheme))
     filled += [Target.parse(text) for text in given.server]
     for target in filled:
         for family in held:
@@ -287,7 +293,7 @@ def run(given: argparse.Namespace, directory: Path) -> None:
                 print(f"| {work.name}: h2load is not installed | | | | | | | | | | | |")
                 continue
             for shape in work.shapes:
-                if given.only in f"{work.name} {shape}":
+                if not given.only or any(text in f"{work.name} {shape}" for text in given.only):
                     print("\n".join(measure(work, shape, targets, given)), flush=True)
 
 
@@ -297,7 +303,13 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--runs", type=int, default=3, help="runs per server and row")
     parser.add_argument("--seconds", type=float, default=4.0, help="duration of each run")
     parser.add_argument("--pairs", type=int, default=100_000, help="keys per value size")
-    parser.add_argument("--only", default="", help="only rows whose load and shape contain this")
+    parser.add_argument(
+        "--only", action="append", help="only rows whose load and shape contain one of these"
+    )
+    for name in PEERS:
+        parser.add_argument(
+            f"--{name}", dest=name, type=Path, metavar="PROGRAM", help="also measure this store"
+        )
     parser.add_argument("--flag", action="append", default=[], help="a flag for the daemon")
     parser.add_argument(
         "--variant",
