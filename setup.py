@@ -57,14 +57,16 @@ COMPILE, LINK, MACROS = {
     "none": ([], [], []),  # package metadata only
 }[PROFILE]
 CHECKS = {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
-DIRECTIVES = options.DIRECTIVES | CHECKS
+# Comments with the Cython source are a third of the C files.
+DIRECTIVES = options.DIRECTIVES | CHECKS | {"emit_code_comments": PROFILE != "release" or ANNOTATE}
 # A failed sync is fatal, but a commit error does not reveal it, so a wrapper in _env records it.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
-# Omit zstd's slow strategies, which take most of its compile time, and hide its symbols. The
-# smaller of its two Huffman tables is faster for short values, since it stays in the cache.
+# Omit zstd's slow strategies and its prefetching decoder, which take most of its compile time, and
+# hide its symbols. The smaller of its two Huffman tables stays in the cache, and so is faster.
 ZSTD_MACROS = [
     ("HUF_FORCE_DECOMPRESS_X1", "1"),
+    ("ZSTD_FORCE_DECOMPRESS_SEQUENCES_SHORT", "1"),
     *((f"ZSTD_EXCLUDE_{name}_BLOCK_COMPRESSOR", "1")
       for name in ("GREEDY", "LAZY", "LAZY2", "BTLAZY2", "BTOPT", "BTULTRA")),
     *((f"{name}_VISIBLE", "") for name in ("ZSTDLIB", "ZDICTLIB", "ZSTDERRORLIB")),

@@ -22,6 +22,17 @@ WRITE_PATH = (
     *("raft._core", "raft._log", "raft._message", "raft._stable"),
     *("storage._pairs", "storage._recorder", "storage._state_machine"),
 )
+# These run now and then, or spend all their time in LMDB, and get hardly any optimization.
+RARELY_RUN = (
+    *("base.http2._error_responses", "base.wire._format6", "server.net._sweep"),
+    *("raft._election", "raft._membership", "raft._storage"),
+    *(f"storage._{name}" for name in (
+        "catalogue_commands", "check", "client_writes", "comparisons", "compression_reads",
+        "copy_gaps", "era_commands", "expiry_reader", "hidden", "history_reads", "logical_sizes",
+        "meta_commands", "migration", "recovery", "restoring", "snapshot_transfer", "swaps",
+        "table_owners", "training", "transfer_items", "undo_costs",
+    )),
+)  # fmt: skip
 # These mostly handle Python objects. Inlining Cython's helpers would add a seventh to the build.
 NOT_INLINED = ("_cyutility", "cluster.", "kafka.decoding.", "raft.")
 # The slowest passes of GCC's -O1, which gain little in generated code.
@@ -42,9 +53,11 @@ def compile_options(module: str, *, is_gcc: bool) -> list[str]:
     if name in INLINED:
         return link_options(module, is_gcc=is_gcc)
     if name == ZSTD:
-        return ["-O3", "-g0"]
+        return ["-g0", "-fno-tree-vectorize"]
     if name.startswith(REQUEST_PATH):
         return []
+    if name in RARELY_RUN:
+        return ["-Og", "-g0"]
     options = ["-O1", "-g0"]
     if name not in WRITE_PATH and is_gcc:
         options += [f"-fno-{slow_pass}" for slow_pass in SLOW_PASSES]

@@ -1,6 +1,7 @@
 """Lets long computations end their time slices on time."""
 from libc.stddef cimport size_t
-from posix.time cimport CLOCK_THREAD_CPUTIME_ID, clock_gettime, timespec
+
+from regatta.base._time_h cimport CLOCK_THREAD_CPUTIME_ID, clock_gettime, timespec
 
 cdef extern from * nogil:
     """

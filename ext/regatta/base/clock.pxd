@@ -3,11 +3,8 @@
 Threads that measure their own work use the real time, `now_ns` in regatta.base.measure._histogram.
 """
 from libc.stdint cimport int64_t
-from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
-cdef extern from "<time.h>" nogil:
-    enum: CLOCK_BOOTTIME
-    enum: CLOCK_MONOTONIC_COARSE
+from regatta.base._time_h cimport CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_MONOTONIC_COARSE, clock_gettime, timespec
 
 cdef int64_t virtual_ns         # 0 while the real clock is used
 

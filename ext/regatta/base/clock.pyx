@@ -1,4 +1,4 @@
-from posix.time cimport CLOCK_REALTIME
+from regatta.base._time_h cimport CLOCK_REALTIME
 
 cdef int64_t virtual_ns = 0
 cdef int64_t unix_offset_ns = 0     # wall-clock time minus virtual time

@@ -1,6 +1,6 @@
 cimport cython
-from posix.time cimport timespec
 
+from regatta.base._time_h cimport timespec
 from regatta.base.measure._histogram cimport now_ns
 from regatta.storage._pthread_h cimport (
     monotonic_cond_init, pthread_cond_destroy, pthread_cond_signal, pthread_cond_timedwait,

@@ -1,5 +1,5 @@
 """The declarations of pthread.h that the storage threads use."""
-from posix.time cimport CLOCK_MONOTONIC, timespec
+from regatta.base._time_h cimport CLOCK_MONOTONIC, timespec
 
 cdef extern from "<pthread.h>" nogil:
     ctypedef struct pthread_mutex_t:

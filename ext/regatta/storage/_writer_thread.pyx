@@ -2,9 +2,9 @@ from libc.errno cimport ENOMEM
 from libc.stdint cimport int64_t
 from libc.stdlib cimport free, realloc
 from libc.string cimport memset
-from posix.time cimport timespec
 from posix.unistd cimport read, usleep, write
 
+from regatta.base._time_h cimport timespec
 from regatta.base.clock cimport clock_ns
 from regatta.base.measure._histogram cimport Histogram, now_ns
 from regatta.base.wire._buffer cimport buffer_append, buffer_free, buffer_reserve

@@ -1,6 +1,7 @@
 """A histogram of durations that C code fills without the GIL, and the clock that goes with it."""
 from libc.stdint cimport int64_t, uint64_t
-from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
+
+from regatta.base._time_h cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
 cdef enum:
     BOUNDS_MAX = 16

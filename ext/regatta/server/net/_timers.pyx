@@ -2,9 +2,9 @@
 cimport cython
 from cpython.contextvars cimport PyContext_CopyCurrent
 from libc.errno cimport errno
-from posix.time cimport itimerspec
 from posix.unistd cimport close
 
+from regatta.base._time_h cimport itimerspec
 from regatta.base.clock cimport system_ns
 
 import os
