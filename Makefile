@@ -89,7 +89,7 @@ clean: ## remove the build output
 # --- Prerequisites; stamp files make a second run quick -------------------------------------------
 
 # setuptools does not notice changed compiler options by itself.
-BUILD_SCRIPTS := setup.py tools/optimization.py tools/options.py tools/precompiled.h
+BUILD_SCRIPTS := setup.py $(addprefix tools/,cython_pruning.py optimization.py options.py precompiled.h)
 FORCE = $(if $(filter $(BUILD_SCRIPTS),$?),--force)
 
 # Recreate a .venv that was created in another directory, or by a Python that no longer exists.

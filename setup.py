@@ -19,7 +19,7 @@ from Cython.Build import Cache, cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
-from tools import cython_checks, optimization, options
+from tools import cython_checks, cython_pruning, optimization, options
 
 LMDB, NGHTTP2, LLHTTP = "third_party/lmdb/lib", "third_party/nghttp2/lib", "third_party/llhttp"
 ZSTD = "third_party/zstd/lib"
@@ -59,6 +59,8 @@ COMPILE, LINK, MACROS = {
 CHECKS = {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
 # Comments with the Cython source are a third of the C files.
 DIRECTIVES = options.DIRECTIVES | CHECKS | {"emit_code_comments": PROFILE != "release" or ANNOTATE}
+if PROFILE == "release":  # built-in functions need less code than Cython's own; stubtest needs signatures
+    DIRECTIVES |= {"binding": False, "embedsignature": True, "embedsignature.format": "clinic"}
 # A failed sync is fatal, but a commit error does not reveal it, so a wrapper in _env records it.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
@@ -82,7 +84,9 @@ if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
 gc.disable()
 MODULES_PER_WORKER = 24
 cython_checks.reject_unknown_attributes()
-# Cython's worker processes must inherit both. Python 3.14 would run this file again in each.
+if PROFILE == "release":
+    cython_pruning.hide_unused_declarations(Path("ext"))
+# Cython's worker processes must inherit all this. Python 3.14 would run this file again in each.
 multiprocessing.set_start_method("fork", force=True)
 
 
@@ -127,7 +131,8 @@ def translated(sources, shared):
                         emit_linenums=PROFILE == "sanitize",
                         shared_utility_qualified_name=shared)  # fmt: skip
     step = MODULES_PER_WORKER * os.cpu_count()
-    batches = (patterns[start : start + step] for start in range(0, len(patterns), step))
+    # This process translates the first module itself, so that the workers inherit Cython's tables.
+    batches = [patterns[:1], *(patterns[at : at + step] for at in range(1, len(patterns), step))]
     return [extension for batch in batches for extension in translate(batch)]
 
 

@@ -25,7 +25,6 @@ WRITE_PATH = (
 # These run now and then, or spend all their time in LMDB, and get hardly any optimization.
 RARELY_RUN = (
     *("base.http2._error_responses", "base.wire._format6", "server.net._sweep"),
-    *("raft._election", "raft._membership", "raft._storage"),
     *(f"storage._{name}" for name in (
         "catalogue_commands", "check", "client_writes", "comparisons", "compression_reads",
         "copy_gaps", "era_commands", "expiry_reader", "hidden", "history_reads", "logical_sizes",
@@ -33,8 +32,8 @@ RARELY_RUN = (
         "table_owners", "training", "transfer_items", "undo_costs",
     )),
 )  # fmt: skip
-# These mostly handle Python objects. Inlining Cython's helpers would add a seventh to the build.
-NOT_INLINED = ("_cyutility", "cluster.", "kafka.decoding.", "raft.")
+# These spend most of their time in calls of Python, and get as little.
+OBJECT_CODE = ("cluster.peer.", "cluster.replica.commit_notifier", "kafka.decoding.", "raft.")
 # The slowest passes of GCC's -O1, which gain little in generated code.
 SLOW_PASSES = ("thread-jumps", "tree-bit-ccp", "tree-dominator-opts", "tree-pta")
 
@@ -56,11 +55,8 @@ def compile_options(module: str, *, is_gcc: bool) -> list[str]:
         return ["-g0", "-fno-tree-vectorize"]
     if name.startswith(REQUEST_PATH):
         return []
-    if name in RARELY_RUN:
+    if name in WRITE_PATH:
+        return ["-O1", "-g0"]
+    if name in RARELY_RUN or name.startswith(OBJECT_CODE):
         return ["-Og", "-g0"]
-    options = ["-O1", "-g0"]
-    if name not in WRITE_PATH and is_gcc:
-        options += [f"-fno-{slow_pass}" for slow_pass in SLOW_PASSES]
-        if name.startswith(NOT_INLINED):
-            options += ["-DCYTHON_INLINE=__attribute__((unused))"]
-    return options
+    return ["-O1", "-g0", *(f"-fno-{slow_pass}" for slow_pass in SLOW_PASSES if is_gcc)]
