@@ -59,7 +59,9 @@ COMPILE, LINK, MACROS = {
 CHECKS = {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
 # Comments with the Cython source are a third of the C files.
 DIRECTIVES = options.DIRECTIVES | CHECKS | {"emit_code_comments": PROFILE != "release" or ANNOTATE}
-if PROFILE == "release":  # built-in functions need less code than Cython's own; stubtest needs signatures
+if (
+    PROFILE == "release"
+):  # built-in functions need less code than Cython's own; stubtest needs signatures
     DIRECTIVES |= {"binding": False, "embedsignature": True, "embedsignature.format": "clinic"}
 # A failed sync is fatal, but a commit error does not reveal it, so a wrapper in _env records it.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"

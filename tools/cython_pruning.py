@@ -52,7 +52,9 @@ def pruned(text: str, used: set[str]) -> str:
         items = ", ".join(imported(cimport, used))
         return (items and f"from {cimport[1]} cimport {items}") + line_ends(cimport)
 
-    text = INLINE_FUNCTION.sub(lambda found: found[0] if found[1] in used else line_ends(found), text)
+    text = INLINE_FUNCTION.sub(
+        lambda found: found[0] if found[1] in used else line_ends(found), text
+    )
     return CIMPORT.sub(shortened, text)
 
 
