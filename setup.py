@@ -44,25 +44,24 @@ SHARED = "regatta._cyutility"
 HEADER = Path("tools/precompiled.h")
 # A quarter of the generated code initializes the modules. It runs once, so it is not optimized.
 RUN_ONCE = ["-DCYTHON_SMALL_CODE=__attribute__((optimize(0)))"] if IS_GCC else []
+# Function names are enough for profiles. Debug information takes up to a third longer to compile.
+QUICK = ["-g0", "-pipe", "-DCYTHON_COMPRESS_STRINGS=0", *RUN_ONCE]
 # GCC would clear structures with x86's string instructions, which start more slowly than memset.
 # Avoiding them, and the indirect jump of each library call, saves 2 % per read.
 IS_X86_GCC = IS_GCC and platform.machine() == "x86_64"
-TUNED = ["-fno-plt", *RUN_ONCE, *(["-mstringop-strategy=libcall"] if IS_X86_GCC else [])]
-# -g1 (lines and names) is enough for profiles and stack traces. Full -g takes a third longer to
-# compile. tools/optimization.py changes the level for most modules.
+TUNED = ["-fno-plt", *(["-mstringop-strategy=libcall"] if IS_X86_GCC else [])]
+# tools/optimization.py changes the level of most modules in a release build.
 COMPILE, LINK, MACROS = {
-    "release": (["-O2", "-g1", "-fvisibility=hidden", *TUNED, *COMMON], ["-O2", "-g1"], []),
+    "release": (["-O2", "-fvisibility=hidden", *QUICK, *TUNED, *COMMON], ["-O2", "-g0"], []),
     "coverage": (["-O0", "-g1", *COMMON], [], [tuple(macro.split("=")) for macro in TRACE]),
     "sanitize": (["-O0", "-g1", *COMMON, *SANITIZE], SANITIZE, []),
     "none": ([], [], []),  # package metadata only
 }[PROFILE]
 CHECKS = {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
-# Comments with the Cython source are a third of the C files.
-DIRECTIVES = options.DIRECTIVES | CHECKS | {"emit_code_comments": PROFILE != "release" or ANNOTATE}
-if (
-    PROFILE == "release"
-):  # built-in functions need less code than Cython's own; stubtest needs signatures
-    DIRECTIVES |= {"binding": False, "embedsignature": True, "embedsignature.format": "clinic"}
+# Built-in functions need less code than Cython's own. stubtest reads their embedded signatures.
+LESS_CODE = {"binding": False, "embedsignature": True, "embedsignature.format": "clinic",
+             "emit_code_comments": ANNOTATE}  # fmt: skip
+DIRECTIVES = options.DIRECTIVES | CHECKS | (LESS_CODE if PROFILE == "release" else {})
 # A failed sync is fatal, but a commit error does not reveal it, so a wrapper in _env records it.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
@@ -207,22 +206,20 @@ class BuildEach(build_ext):
 
     def build_extensions(self):
         if IS_GCC and PROFILE == "release":
-            self.precompile_header(
-                [extension for extension in self.extensions if len(extension.sources) == 1]
-            )
+            self.precompile_header()
         super().build_extensions()
 
-    def precompile_header(self, extensions):
+    def precompile_header(self):
         """Compile Python.h once for each set of options. GCC chooses the matching result."""
+        extensions = [extension for extension in self.extensions if len(extension.sources) == 1]
+        variants = {tuple(extension.extra_compile_args) for extension in extensions}
         header = Path(self.build_temp, HEADER.name)
         results = header.with_suffix(".h.gch")
         shutil.rmtree(results, ignore_errors=True)
         results.mkdir(parents=True)
         shutil.copy(HEADER, header)
         command = [*self.compiler.compiler_so, *(f"-I{path}" for path in self.include_dirs)]
-        for number, flags in enumerate(
-            {tuple(extension.extra_compile_args) for extension in extensions}
-        ):
+        for number, flags in enumerate(variants):
             subprocess.run([*command, *flags, header, "-o", results / str(number)], check=True)
         for extension in extensions:
             extension.extra_compile_args = [*extension.extra_compile_args, "-include", str(header)]

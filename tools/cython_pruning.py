@@ -1,7 +1,7 @@
 """Hides from Cython the parts of .pxd files that a module does not use.
 
 Cython translates every inline function of every .pxd file that a module reaches, and follows all
-their cimports. That is half of its work, and the C compiler then discards the result. A name that
+their cimports. That is a quarter of its work, and the C compiler then discards the result. A name that
 is hidden by mistake is a compile error.
 """
 
@@ -67,7 +67,9 @@ class Text(io.StringIO):
 class PrunedFile(Scanning.FileSourceDescriptor):
     """A .pxd file, as Cython's parser sees it."""
 
-    text: str
+    def __init__(self, file: Any, text: str) -> None:
+        super().__init__(file.filename, file.path_description)  # type: ignore[no-untyped-call]
+        self.text = text
 
     def get_file_object(self, encoding: object = None, error_handling: object = None) -> Text:
         """Return the pruned contents."""
@@ -90,8 +92,7 @@ def hide_unused_declarations(directory: Path) -> None:
 
     def parse_pruned(context: Any, file: Any, scope: Any, pxd: bool, full_module_name: str) -> Any:
         if pxd and full_module_name in declarations:
-            file = PrunedFile(file.filename, file.path_description)
-            file.text = pruned(declarations[full_module_name], context.used_names)
+            file = PrunedFile(file, pruned(declarations[full_module_name], context.used_names))
         return parse(context, file, scope, pxd, full_module_name)
 
     compiler.run_pipeline, compiler.Context.parse = run_with_names, parse_pruned

@@ -33,7 +33,7 @@ RARELY_RUN = (
     )),
 )  # fmt: skip
 # These spend most of their time in calls of Python, and get as little.
-OBJECT_CODE = ("cluster.peer.", "cluster.replica.commit_notifier", "kafka.decoding.", "raft.")
+OBJECT_CODE = ("_cyutility", "cluster.peer.", "kafka.decoding.", "raft.")
 # The slowest passes of GCC's -O1, which gain little in generated code.
 SLOW_PASSES = ("thread-jumps", "tree-bit-ccp", "tree-dominator-opts", "tree-pta")
 
@@ -47,16 +47,16 @@ def link_options(module: str, *, is_gcc: bool) -> list[str]:
 
 
 def compile_options(module: str, *, is_gcc: bool) -> list[str]:
-    """Return the options that follow -O2 -g1 for a module."""
+    """Return the options that follow -O2 for a module."""
     name = module.partition(".")[2]
     if name in INLINED:
         return link_options(module, is_gcc=is_gcc)
     if name == ZSTD:
-        return ["-g0", "-fno-tree-vectorize"]
+        return ["-fno-tree-vectorize"]  # it has its own vector code
     if name.startswith(REQUEST_PATH):
         return []
     if name in WRITE_PATH:
-        return ["-O1", "-g0"]
+        return ["-O1"]
     if name in RARELY_RUN or name.startswith(OBJECT_CODE):
-        return ["-Og", "-g0"]
-    return ["-O1", "-g0", *(f"-fno-{slow_pass}" for slow_pass in SLOW_PASSES if is_gcc)]
+        return ["-Og"]
+    return ["-O1", *(f"-fno-{slow_pass}" for slow_pass in SLOW_PASSES if is_gcc)]
