@@ -144,7 +144,7 @@ class Condition(_message.Message):
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class ChunkRequest(_message.Message):
-    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table", "for_node_state")
+    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta", "for_reports", "reads_staged_table", "for_staged_table", "for_node_state", "node", "repair")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -156,6 +156,8 @@ class ChunkRequest(_message.Message):
     READS_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
     FOR_STAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
     FOR_NODE_STATE_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    REPAIR_FIELD_NUMBER: _ClassVar[int]
     group: int
     table: bytes
     index: int
@@ -167,10 +169,59 @@ class ChunkRequest(_message.Message):
     reads_staged_table: bool
     for_staged_table: bool
     for_node_state: bool
-    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_node_state: _Optional[bool] = ...) -> None: ...
+    node: int
+    repair: RepairQuery
+    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ..., for_reports: _Optional[bool] = ..., reads_staged_table: _Optional[bool] = ..., for_staged_table: _Optional[bool] = ..., for_node_state: _Optional[bool] = ..., node: _Optional[int] = ..., repair: _Optional[_Union[RepairQuery, _Mapping]] = ...) -> None: ...
+
+class RepairQuery(_message.Message):
+    __slots__ = ("table", "id", "client")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    id: bytes
+    client: str
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[bytes] = ..., client: _Optional[str] = ...) -> None: ...
+
+class RepairState(_message.Message):
+    __slots__ = ("id", "result", "failure")
+    class Result(_message.Message):
+        __slots__ = ("is_replaced", "equal_to")
+        IS_REPLACED_FIELD_NUMBER: _ClassVar[int]
+        EQUAL_TO_FIELD_NUMBER: _ClassVar[int]
+        is_replaced: bool
+        equal_to: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, is_replaced: _Optional[bool] = ..., equal_to: _Optional[_Iterable[int]] = ...) -> None: ...
+    class Failure(_message.Message):
+        __slots__ = ("code", "text", "reason", "outcome", "metadata")
+        class MetadataEntry(_message.Message):
+            __slots__ = ("key", "value")
+            KEY_FIELD_NUMBER: _ClassVar[int]
+            VALUE_FIELD_NUMBER: _ClassVar[int]
+            key: str
+            value: str
+            def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+        CODE_FIELD_NUMBER: _ClassVar[int]
+        TEXT_FIELD_NUMBER: _ClassVar[int]
+        REASON_FIELD_NUMBER: _ClassVar[int]
+        OUTCOME_FIELD_NUMBER: _ClassVar[int]
+        METADATA_FIELD_NUMBER: _ClassVar[int]
+        code: int
+        text: str
+        reason: str
+        outcome: str
+        metadata: _containers.ScalarMap[str, str]
+        def __init__(self, code: _Optional[int] = ..., text: _Optional[str] = ..., reason: _Optional[str] = ..., outcome: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    ID_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    id: bytes
+    result: RepairState.Result
+    failure: RepairState.Failure
+    def __init__(self, id: _Optional[bytes] = ..., result: _Optional[_Union[RepairState.Result, _Mapping]] = ..., failure: _Optional[_Union[RepairState.Failure, _Mapping]] = ...) -> None: ...
 
 class ChunkResponse(_message.Message):
-    __slots__ = ("problem", "is_too_old", "chunk", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "node_state")
+    __slots__ = ("problem", "is_too_old", "chunk", "is_last", "index", "term", "membership", "sources", "reports", "is_restoring", "node_state", "repair")
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IS_TOO_OLD_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
@@ -182,6 +233,7 @@ class ChunkResponse(_message.Message):
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     IS_RESTORING_FIELD_NUMBER: _ClassVar[int]
     NODE_STATE_FIELD_NUMBER: _ClassVar[int]
+    REPAIR_FIELD_NUMBER: _ClassVar[int]
     problem: str
     is_too_old: bool
     chunk: bytes
@@ -193,7 +245,8 @@ class ChunkResponse(_message.Message):
     reports: bytes
     is_restoring: bool
     node_state: NodeState
-    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., chunk: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., node_state: _Optional[_Union[NodeState, _Mapping]] = ...) -> None: ...
+    repair: RepairState
+    def __init__(self, problem: _Optional[str] = ..., is_too_old: _Optional[bool] = ..., chunk: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., index: _Optional[int] = ..., term: _Optional[int] = ..., membership: _Optional[bytes] = ..., sources: _Optional[bytes] = ..., reports: _Optional[bytes] = ..., is_restoring: _Optional[bool] = ..., node_state: _Optional[_Union[NodeState, _Mapping]] = ..., repair: _Optional[_Union[RepairState, _Mapping]] = ...) -> None: ...
 
 class NodeState(_message.Message):
     __slots__ = ("heard_revisions", "topic_tables", "spare_bytes")

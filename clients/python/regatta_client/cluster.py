@@ -46,8 +46,15 @@ class Refilled(NamedTuple):
     skipped_count: int  # records that cannot be decoded or stored
 
 
-class TableStatusFields(NamedTuple):
-    """The tuple fields of a TableStatus."""
+class Repaired(NamedTuple):
+    """The result of repairing a node's replica of a table."""
+
+    is_replaced: bool  # otherwise it was healthy, and nothing was changed
+    equal_to: tuple[int, ...]  # the other nodes whose replicas were found equal to it
+
+
+class TableStatus(NamedTuple):
+    """The status of one node's replica of a table."""
 
     log_bytes: int
     data_bytes: int
@@ -55,13 +62,6 @@ class TableStatusFields(NamedTuple):
     term: int
     committed_index: int
     applied_index: int
-
-
-class TableStatus(TableStatusFields):
-    """The status of one node's replica of a table."""
-
-    # It differs from the majority, is damaged, or has stopped. None if the node is too old to tell.
-    is_faulty: bool | None = None
 
 
 class TopicProblem(NamedTuple):
@@ -288,19 +288,15 @@ def to_diverged_table(message: Any) -> DivergedTable:
     return table
 
 
-def to_table_status(message: Any) -> TableStatus:
-    """Convert a TableStatus message."""
-    table = TableStatus(
-        *(message.logSize, message.dbSize, message.leader),
-        *(message.raftTerm, message.raftIndex, message.raftAppliedIndex),
-    )
-    table.is_faulty = message.is_faulty if message.HasField("is_faulty") else None
-    return table
-
-
 def to_status(message: Any) -> Status:
     """Convert a StatusResponse message."""
-    tables = {name: to_table_status(table) for name, table in message.tables.items()}
+    tables = {
+        name: TableStatus(
+            *(table.logSize, table.dbSize, table.leader),
+            *(table.raftTerm, table.raftIndex, table.raftAppliedIndex),
+        )
+        for name, table in message.tables.items()
+    }
     status = Status(message.id, message.version, tables, list(message.errors))
     status.topic_problems = [
         TopicProblem(

@@ -93,7 +93,7 @@ def parser() -> Parser:
         metavar="TABLE",
         help="table name (default: all tables)",
     )
-    summary = "replace a node's replica of a table with a snapshot from the others"
+    summary = "replace a node's replica of a table if it differs from the majority"
     repair = root.add_action("repair", summary, "ID TABLE... [flags]", repairing.DESCRIPTION)
     repair.add_argument("id", type=number, metavar="ID", help="the node whose replica is wrong")
     repair.add_argument("tables", nargs="+", metavar="TABLE", help="table names")

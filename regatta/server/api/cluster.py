@@ -121,7 +121,6 @@ def status_response(tables: list[TableFigures]) -> StatusResponse:
                 raftIndex=table.committed,
                 raftTerm=table.term,
                 raftAppliedIndex=table.applied,
-                is_faulty=bool(table.failure),
             )
         )
         if table.failure:

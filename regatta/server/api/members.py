@@ -5,7 +5,13 @@ from functools import partial
 from typing import ClassVar
 
 from regatta.base import limits
-from regatta.base.errors import FailedPrecondition, NotFound, Reason, table_not_found
+from regatta.base.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    Reason,
+    table_not_found,
+)
 from regatta.cluster.members import Reconciler, member_changes
 from regatta.pb import members_pb2
 from regatta.pb.regatta_pb2 import (
@@ -17,6 +23,8 @@ from regatta.pb.regatta_pb2 import (
     MemberStatus,
     PromoteMemberRequest,
     RemoveMemberRequest,
+    RepairRequest,
+    RepairResponse,
     ReplaceMemberRequest,
     TransferRequest,
     TransferResponse,
@@ -37,7 +45,7 @@ class Members:
     policies: ClassVar[Mapping[str, Policy]] = {
         method: Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max)
         for method in ("List", "Add", "Remove", "Replace", "Promote", "Drain", "Transfer")
-    }
+    } | {"Repair": Policy(None, request_bytes_max=limits.short_request_bytes_max)}
 
     def __init__(self, engine: Engine, own: members_pb2.Member) -> None:
         """*own* describes this node."""
@@ -83,9 +91,7 @@ class Members:
         reconciler = self._reconciler()
         member = next((member for member in reconciler.members if member.id == request.id), None)
         if member is None:
-            raise NotFound(
-                f"node {request.id} is not a member of this cluster", reason=Reason.MEMBER_NOT_FOUND
-            )
+            raise not_a_member(request.id)
         if member.role != members_pb2.Member.VOTER or not reconciler.is_reachable(request.id):
             raise FailedPrecondition(
                 f"node {request.id} cannot lead now: it is not a voter, or is unreachable"
@@ -96,6 +102,22 @@ class Members:
         if name and name not in self._engine.tables:
             raise table_not_found()
         return TransferResponse(table_count=self._engine.peers.transfer(request.id, name))
+
+    async def repair(self, request: RepairRequest, context: Context) -> RepairResponse:
+        """Have a node replace its replica of a table, if that differs from the majority."""
+        peers = self._engine.peers
+        if not request.table:
+            raise InvalidArgument("table must be set")
+        members = peers.reconciler.members if peers.reconciler is not None else [self._own]
+        if all(member.id != request.id for member in members):
+            raise not_a_member(request.id)
+        if peers.repairs is None or peers.is_alone:
+            raise FailedPrecondition(
+                f"node {request.id} is the only member, so there is no other replica to repair it "
+                "from: use `regatta restore` with a backup"
+            )
+        result = await peers.repairs.run(request.id, request.table, context.peer)
+        return RepairResponse(is_replaced=result.is_replaced, equal_to=result.equal_to)
 
     def _reconciler(self) -> Reconciler:
         if self._engine.peers.reconciler is None:
@@ -156,6 +178,11 @@ class Members:
                 )
             response.members.append(status)
         return response
+
+
+def not_a_member(node: int) -> NotFound:
+    """Return the error for a request that names an unknown node."""
+    return NotFound(f"node {node} is not a member of this cluster", reason=Reason.MEMBER_NOT_FOUND)
 
 
 def problem_of(engine: Engine) -> str:

@@ -10,7 +10,7 @@ import logging
 import os
 import re
 import zlib
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Collection, Coroutine, Iterable
 from contextlib import suppress
 
 from google.protobuf.message import DecodeError
@@ -19,6 +19,7 @@ from regatta.base import limits
 from regatta.base.errors import DataLoss, RegattaError
 from regatta.base.printable import listed, table_name
 from regatta.base.threads import background_pool
+from regatta.base.waiting import poll_until
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
 from regatta.cluster.replica.replica import Replica
@@ -30,6 +31,8 @@ from regatta.tables.consistency.rounds import ComparisonProgress, Rounds
 from regatta.tables.consistency.suspects import ComparedRange, PartDigest
 
 logger = logging.getLogger("regatta.copies")
+
+digests_poll_s = 0.005
 
 
 class Comparer:
@@ -51,6 +54,7 @@ class Comparer:
         self.compared_count = 0  # parts that this node has read
         self.missed_count = 0  # parts that it could not read
         self.differences: dict[int, str] = {}  # how this node's replica differs, by group
+        self._outvoted_by: dict[int, set[int]] = {}  # by group: the majority that it differs from
 
     def begin(self, interval_s: float) -> None:
         """Start participating in comparisons.
@@ -97,6 +101,41 @@ class Comparer:
         with suppress(RegattaError, TimeoutError):
             async with asyncio.timeout(limits.write_timeout_s):
                 await self._driver.propose(replica, command, work_us=0)
+
+    async def compare_part(
+        self, replica: Replica, behind: bytes, awaited: Collection[int]
+    ) -> ComparedRange:
+        """Compare the part after the key *behind* now, and return the digests that arrive in time.
+
+        Wait only for those of the *awaited* nodes that are reachable. Raises RegattaError or
+        TimeoutError if the table accepts no entry.
+        """
+        comparison = Command.Comparison(behind=behind, size=limits.compared_part_bytes)
+        command = self._encode(Command(type=Command.COMPARE, comparison=comparison))
+        async with asyncio.timeout(limits.compare_wait_s):
+            index = (await self._driver.propose(replica, command, work_us=0)).index
+
+        def part() -> ComparedRange:
+            return self._parts.get((replica.id, index)) or ComparedRange(index, behind)
+
+        def is_complete() -> bool:
+            missing = set(awaited) - part().found.keys()
+            return self._node not in missing and not any(map(self._driver.is_reachable, missing))
+
+        await poll_until(is_complete, digests_poll_s, limits.compare_wait_s)
+        return part()
+
+    def trust(self, replica: Replica, equal: Collection[int], index: int) -> None:
+        """Clear the reports about nodes whose whole replicas match from the log entry *index*."""
+        if progress := self._progress.get(replica.id):
+            for node in equal:
+                progress.suspects.trust(node, index)
+        if self._node in equal:
+            self._clear_report(replica.id)
+
+    def better_sources(self, replica: Replica) -> set[int]:
+        """Return the members of the majority that this node's replica is known to differ from."""
+        return self._outvoted_by.get(replica.id, set()) & set(nodes_in(replica.core.conf_state))
 
     # Log entries.
 
@@ -185,17 +224,23 @@ class Comparer:
                 *(table_name(name), part.index, advice(part, name)),
             )
         if self._node not in progress.suspects.ends:
-            self.differences.pop(replica.id, None)
+            self._clear_report(replica.id)
         elif self._node in part.outliers():
             text = f"the replica differs from that of {nodes(part.unlike(self._node))}"
-            if part.found.keys() - part.outliers():
+            if right := part.found.keys() - part.outliers():
                 text += f": {repair_advice(self._node, name)}"
+                if part.found[self._node].digest:  # damage is repaired, and never sent
+                    self._outvoted_by[replica.id] = right
             self.differences[replica.id] = text
 
     def remove_table(self, group: int) -> None:
         """Drop the state of a deleted table."""
         self._progress.pop(group, None)
+        self._clear_report(group)
+
+    def _clear_report(self, group: int) -> None:
         self.differences.pop(group, None)
+        self._outvoted_by.pop(group, None)
 
 
 def read_part(

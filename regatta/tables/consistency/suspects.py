@@ -49,27 +49,35 @@ class Suspects:
     def __init__(self) -> None:
         self.ends: dict[int, bytes] = {}  # by node: end of the last part in which it differed
         self._index = 0  # log index of the newest part
+        self._trusted_at: dict[int, int] = {}  # by node: log index at which it matched again
         self._reported: set[frozenset[int]] = set()  # the sets of nodes that were reported
 
     def evaluate(self, part: ComparedRange, members: Container[int]) -> bool:
         """Compare the digests of *part*; return whether they show a new difference.
 
         Nodes without a digest keep their state while they are *members*. A replica is trusted again
-        once the part where it last differed matches, since the round has covered all earlier parts.
+        once the part where it last differed matches another replica, since the round has covered
+        all earlier parts.
         """
         part.is_evaluated = True
         self.ends = {node: end for node, end in self.ends.items() if node in members}
         if len(part.found) < 2:
             return False
-        outliers = part.outliers()
+        right = part.found.keys() - part.outliers()
+        outliers = {node for node in part.outliers() if part.index >= self._trusted_at.get(node, 0)}
         self.ends.update(dict.fromkeys(outliers, part.end))
-        if part.index >= self._index:
+        if part.index >= self._index and len(right) > 1:
             self._index = part.index
-            for node in part.found.keys() & self.ends.keys() - outliers:
+            for node in right & self.ends.keys():
                 if part.behind < self.ends[node] <= part.end:
-                    del self.ends[node]
+                    self.trust(node, part.index)
         if not self.ends:
             self._reported.clear()
         is_new = bool(outliers) and outliers not in self._reported
         self._reported.add(frozenset(outliers))
         return is_new
+
+    def trust(self, node: int, index: int) -> None:
+        """Record that a replica matches as of a log index, whatever earlier parts have shown."""
+        self.ends.pop(node, None)
+        self._trusted_at[node] = max(index, self._trusted_at.get(node, 0))

@@ -6,6 +6,8 @@ import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
+from google.protobuf.message import DecodeError
+
 from regatta.base import effects, limits
 from regatta.base.errors import (
     NO_FEATURE,
@@ -32,6 +34,8 @@ from regatta.storage import META_GROUP, ReadSnapshot
 from regatta.storage._env import Environment
 from regatta.tables.consistency.comparer import Comparer
 from regatta.tables.engine.local_tables import Tables
+from regatta.tables.engine.repair_calls import Repairs
+from regatta.tables.engine.replica_repair import Repairer
 from regatta.tables.snapshots import Fetcher, Sender
 
 log = logging.getLogger("regatta.engine")
@@ -57,9 +61,10 @@ class Peers:
     ) -> None:
         """*on_failure* stops the node; *on_removed* stops it permanently."""
         self.reconciler: Reconciler | None = None  # manages membership; None when standalone
-        self.sender = Sender(driver, data, encode)
         self.fetcher: Fetcher | None = None  # None when standalone
         self.comparer = Comparer(driver, node, tables.name_of, encode)
+        self.sender = Sender(driver, data, encode, self.comparer.better_sources)
+        self.repairs: Repairs | None = None  # None when standalone
         self._driver, self._data, self._tables, self._node = driver, data, tables, node
         self._on_failure, self._on_removed = on_failure, on_removed
         # The driver handles Raft messages; the sender handles requests for snapshot chunks.
@@ -105,6 +110,8 @@ class Peers:
         self._ask = ask
         fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
         self._driver.join(send, cork, fetcher.start_transfer, lambda: fetcher.transferred_bytes)
+        repairer = Repairer(self._tables, self.comparer, fetcher, self._node)
+        self.repairs = Repairs(self._node, repairer.repair, ask, self._driver.is_reachable)
         reconciler = self.reconciler = Reconciler(
             *(self._driver, self._data, self._tables.catalogue, own, feature, connect),
             *(self._on_removed, self._on_failure),
@@ -119,6 +126,8 @@ class Peers:
         """Stop snapshot transfers, and reject further requests."""
         if self.reconciler is not None:
             await self.reconciler.close()
+        if self.repairs is not None:
+            await self.repairs.close()
         await self.comparer.close()
         await self.sender.close()
         if self.fetcher is not None:
@@ -135,6 +144,10 @@ class Peers:
             with suppress(OSError, RegattaError, StartError):
                 state.spare_bytes = max(self._driver.admission.data_spare_bytes(), 0)
             return ChunkResponse(node_state=state).SerializeToString()
+        with suppress(DecodeError):  # the sender reports it
+            query = ChunkRequest.FromString(request).repair
+            if query.table and self.repairs is not None:
+                return ChunkResponse(repair=self.repairs.respond(query)).SerializeToString()
         return await self.sender.respond(request)
 
     async def reports_of_others(self) -> dict[int, bytes | None]:

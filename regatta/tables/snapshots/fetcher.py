@@ -4,12 +4,14 @@ import asyncio
 import contextlib
 import logging
 import struct
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass
 
 from google.protobuf.message import DecodeError
 
-from regatta.base import limits
+from regatta.base import clock, limits
+from regatta.base.errors import Outcome, Unavailable
 from regatta.base.waiting import Backoff
 from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.opening import nodes_in
@@ -38,6 +40,26 @@ class TransferProgress:
     transferred_bytes: int = 0  # size of the key-value pairs received
     table_bytes: int = 0  # size of all key-value pairs in the table, as of the last chunk
     is_staged: bool = False  # the table is complete, and these chunks are of its staged table
+
+
+class ChosenSources:
+    """The only nodes that a transfer may ask. It ends if they let it stall."""
+
+    def __init__(self, nodes: Sequence[int]) -> None:
+        self.nodes = deque(nodes)  # the first is asked until it fails
+        self._most_bytes = 0
+        self._advanced_s: float | None = None  # None while the transfer waits for its first slot
+
+    def note(self, progress: TransferProgress) -> None:
+        """Record the progress. What a transfer fetches again after starting over does not count."""
+        if self._advanced_s is None or progress.transferred_bytes > self._most_bytes:
+            self._most_bytes, self._advanced_s = progress.transferred_bytes, clock.monotonic()
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the transfer has not advanced for `repair_stall_s_max`."""
+        since_s = self._advanced_s
+        return since_s is not None and clock.monotonic() > since_s + limits.repair_stall_s_max
 
 
 def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
@@ -91,6 +113,7 @@ class Fetcher:
         self._slots = asyncio.Semaphore(limits.transfers_at_once_max)
         self._tasks: dict[Replica, asyncio.Task[None]] = {}
         self._progress: dict[Replica, TransferProgress] = {}  # transfers that are receiving chunks
+        self._chosen: dict[Replica, ChosenSources] = {}  # transfers that may not ask every node
         self.received_count = 0  # chunks received
 
     @property
@@ -111,22 +134,39 @@ class Fetcher:
 
         Without *force*, the snapshot is discarded if the replica catches up from the log first.
         """
-        task = self._tasks.get(replica)
-        if task is None:
-            task = asyncio.create_task(
-                self._replace(replica) if force and replica.has_members else self._fetch(replica)
-            )
-            self._tasks[replica] = task
-            task.add_done_callback(lambda _: self._on_done(replica))
+        return self._tasks.get(replica) or self._start(
+            replica,
+            self._replace(replica) if force and replica.has_members else self._fetch(replica),
+        )
+
+    def start_transfer_from(self, replica: Replica, sources: Sequence[int]) -> asyncio.Task[None]:
+        """Start to replace a replica with a snapshot whose chunks all come from *sources*.
+
+        No transfer may be running for it. The task raises Unavailable if the transfer stalls.
+        """
+        assert replica not in self._tasks
+        self._chosen[replica] = ChosenSources(sources)
+        return self._start(replica, self._replace(replica))
+
+    def progress_of(self, replica: Replica) -> TransferProgress | None:
+        """Return the progress of a replica's running or queued transfer, or None."""
+        return self._progress.get(replica, TransferProgress()) if replica in self._tasks else None
+
+    def _start(self, replica: Replica, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        task = self._tasks[replica] = asyncio.create_task(work)
+        task.add_done_callback(lambda _: self._on_done(replica))
         return task
 
     def _is_futile(self, replica: Replica) -> bool:
-        """Return whether a transfer must end: its replica has stopped, or no other node is left."""
-        return bool(replica.failure) or not self._driver.other_nodes
+        """Return whether a transfer must end: its replica has stopped, or no source is left."""
+        chosen = self._chosen.get(replica)
+        is_stalled = chosen is not None and chosen.is_stalled
+        return bool(replica.failure) or not self._driver.other_nodes or is_stalled
 
     def _on_done(self, replica: Replica) -> None:
         del self._tasks[replica]
         self._progress.pop(replica, None)
+        self._chosen.pop(replica, None)
 
     async def close(self) -> None:
         """Stop all transfers. They resume when the node restarts."""
@@ -154,8 +194,12 @@ class Fetcher:
     async def _replace(self, replica: Replica) -> None:
         """Replace a table with a new snapshot; the table stays in use meanwhile."""
         logger.info("copying group %d from another node", replica.id)
+        chosen = self._chosen.get(replica)
         async with self._slots:
-            progress = self._stored(replica.id)
+            # The stored chunks of an earlier transfer may be from any node.
+            progress = TransferProgress() if chosen else self._stored(replica.id)
+            if chosen:
+                chosen.note(progress)
             while True:
                 snapshot, progress = await self._transfer(replica, progress)
                 if self._is_futile(replica):
@@ -180,6 +224,8 @@ class Fetcher:
                     return
                 self._driver.handler.release(replica)
             self._writer.discard(replica)
+        if chosen:
+            raise Unavailable("the snapshot transfer has stalled", outcome=Outcome.NOT_APPLIED)
 
     async def _transfer(
         self, replica: Replica, progress: TransferProgress, deadline_s: float | None = None
@@ -191,7 +237,10 @@ class Fetcher:
         """
         failed_count, backoff = 0, Backoff(retry_s, limits.transfer_retry_s_max)
         while not self._is_futile(replica):
-            source = source_for(replica, self._driver.other_nodes, failed_count)
+            if chosen := self._chosen.get(replica):
+                source = chosen.nodes[0]
+            else:
+                source = source_for(replica, self._driver.other_nodes, failed_count)
             response = await self._next_chunk(replica, source, progress, deadline_s)
             if response is not None and replica.id != META_GROUP:
                 added = await self._add(replica, response)
@@ -200,6 +249,8 @@ class Fetcher:
                     added = await self._transfer_staged(replica, source, response.index, deadline_s)
                 response = response if added else None
             if response is None:
+                if chosen:
+                    chosen.nodes.rotate(-1)
                 if deadline_s is not None:
                     break
                 async with self._without_slot(replica):
@@ -270,6 +321,7 @@ class Fetcher:
             reads_table_meta=True,
             reads_staged_table=True,
             for_staged_table=progress.is_staged,
+            node=replica.node,
         )
         try:
             response = ChunkResponse.FromString(
@@ -311,4 +363,6 @@ class Fetcher:
             index, last, incarnation, transferred_bytes, table_bytes, is_staged
         )
         self._progress[replica] = progress
+        if chosen := self._chosen.get(replica):
+            chosen.note(progress)
         return progress

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from collections.abc import Callable
 from contextlib import suppress
 
 from google.protobuf.message import DecodeError
@@ -30,7 +31,15 @@ logger = logging.getLogger("regatta.copies")
 class Sender:
     """Serves requests for chunks. Between them, a transfer has only a hold on the log."""
 
-    def __init__(self, driver: Driver, data: Environment, encode: Encode) -> None:
+    def __init__(
+        self,
+        driver: Driver,
+        data: Environment,
+        encode: Encode,
+        better_sources: Callable[[Replica], set[int]],
+    ) -> None:
+        """*better_sources* returns the nodes that a replica differs from, if they are right."""
+        self._better_sources = better_sources
         self._driver = driver
         self._data = data
         self._encode = encode
@@ -71,6 +80,11 @@ class Sender:
         """Return a chunk, and move the transfer's hold on the log to the end of the chunk."""
         if (replica := self._driver.handler.by_group.get(request.group)) is None:
             return await self.make(request)
+        # A second wrong replica could outvote the right ones.
+        if better := sorted(self._better_sources(replica) - {request.node}):
+            return ChunkResponse(
+                problem=f"its replica differs from that of the majority, such as node {better[0]}"
+            )
         holds, applied = replica.log_holds, replica.done
         holds.add(applied)  # the chunk is read before it waits for its turn
         try:

@@ -46,6 +46,6 @@ def test_metrics_count_members_snapshots_and_failed_connections(tmp_path: Path) 
 
 def test_failed_snapshot_chunk_request_is_counted() -> None:
     nothing: Any = SimpleNamespace(handler=SimpleNamespace(by_group={}))
-    sender = Sender(nothing, nothing, nothing)
+    sender = Sender(nothing, nothing, nothing, nothing)
     asyncio.run(sender.respond(ChunkRequest(group=10001).SerializeToString()))
     assert (sender.sent_count, sender.failed_count) == (0, 1)

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from regatta.pb.regatta_pb2 import PutRequest
-from regatta_client import Client
 from testing.daemon import KV, Daemon
 from testing.nodes import cluster
 from testing.waiting import TIMEOUT_S, wait_until
@@ -26,12 +25,6 @@ def compared(node: Daemon) -> float:
 
 def differing(node: Daemon) -> float:
     return scrape(node)("regatta_differing_tables")
-
-
-def is_faulty(node: Daemon) -> bool | None:
-    ca = node.certificate.certificate_path
-    with Client(f"localhost:{node.port}", ca=ca, timeout_s=TIMEOUT_S) as client:
-        return client.status().tables[TABLE.decode()].is_faulty
 
 
 def wait_for_comparisons(nodes: list[Daemon]) -> None:
@@ -58,7 +51,6 @@ def test_tampered_replica_is_reported(tmp_path: Path) -> None:
             assert "the data of node 2 differs from that of nodes 1, 3: repair it" in node.stderr
         wait_until(lambda: differing(nodes[1]), "the metric")
         assert [differing(node) for node in nodes] == [0, 1, 0]
-        assert [is_faulty(node) for node in nodes] == [False, True, False]
         assert fetch(nodes[1], "/readyz").status == 200
         assert "1 tables differ from other nodes" in fetch(nodes[1], "/readyz").text
         status = subprocess.run(
@@ -71,7 +63,6 @@ def test_tampered_replica_is_reported(tmp_path: Path) -> None:
         assert suggested[:5] == ["regatta", "members", "repair", "2", "orders"]
         subprocess.run([sys.executable, "-m", *suggested], check=True, timeout=TIMEOUT_S)
         wait_until(lambda: not differing(nodes[1]), "a comparison without differences")
-        assert is_faulty(nodes[1]) is False
 
 
 @pytest.mark.long

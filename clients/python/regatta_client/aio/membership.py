@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
+
 from google.protobuf.message import Message
 
 from regatta_client import pb
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.cluster import MemberStatus, to_member_status
+from regatta_client.cluster import MemberStatus, Repaired, to_member_status
 
 Members = list[MemberStatus]
 
@@ -52,6 +54,21 @@ class AsyncMembership:
             pb.TransferResponse,
         )
         return response.table_count
+
+    async def repair(self, id: int, table: str | bytes, *, timeout_s: float = math.inf) -> Repaired:
+        """Replace a node's replica of a table, if it differs from a majority of the voters.
+
+        The node's history of the table then starts over. Raises FailedPrecondition if there is no
+        majority, or if another node differs instead. The repair continues after a timeout, and the
+        call is safe to repeat.
+        """
+        response = await self._nodes.call(
+            "/regatta.v1.Members/Repair",
+            pb.RepairRequest(id=id, table=table.encode() if isinstance(table, str) else table),
+            pb.RepairResponse,
+            timeout_s=timeout_s,
+        )
+        return Repaired(response.is_replaced, tuple(response.equal_to))
 
     async def list(self) -> Members:
         """Return all members, and the progress of membership changes across the tables."""

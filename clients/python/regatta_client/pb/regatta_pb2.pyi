@@ -1164,22 +1164,20 @@ class TopicProblem(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., table: _Optional[str] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., is_blocked: _Optional[bool] = ...) -> None: ...
 
 class TableStatus(_message.Message):
-    __slots__ = ("logSize", "dbSize", "leader", "raftIndex", "raftTerm", "raftAppliedIndex", "is_faulty")
+    __slots__ = ("logSize", "dbSize", "leader", "raftIndex", "raftTerm", "raftAppliedIndex")
     LOGSIZE_FIELD_NUMBER: _ClassVar[int]
     DBSIZE_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     RAFTINDEX_FIELD_NUMBER: _ClassVar[int]
     RAFTTERM_FIELD_NUMBER: _ClassVar[int]
     RAFTAPPLIEDINDEX_FIELD_NUMBER: _ClassVar[int]
-    IS_FAULTY_FIELD_NUMBER: _ClassVar[int]
     logSize: int
     dbSize: int
     leader: str
     raftIndex: int
     raftTerm: int
     raftAppliedIndex: int
-    is_faulty: bool
-    def __init__(self, logSize: _Optional[int] = ..., dbSize: _Optional[int] = ..., leader: _Optional[str] = ..., raftIndex: _Optional[int] = ..., raftTerm: _Optional[int] = ..., raftAppliedIndex: _Optional[int] = ..., is_faulty: _Optional[bool] = ...) -> None: ...
+    def __init__(self, logSize: _Optional[int] = ..., dbSize: _Optional[int] = ..., leader: _Optional[str] = ..., raftIndex: _Optional[int] = ..., raftTerm: _Optional[int] = ..., raftAppliedIndex: _Optional[int] = ...) -> None: ...
 
 class ListMembersRequest(_message.Message):
     __slots__ = ()
@@ -1286,3 +1284,19 @@ class TransferResponse(_message.Message):
     TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
     table_count: int
     def __init__(self, table_count: _Optional[int] = ...) -> None: ...
+
+class RepairRequest(_message.Message):
+    __slots__ = ("table", "id")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    id: int
+    def __init__(self, table: _Optional[bytes] = ..., id: _Optional[int] = ...) -> None: ...
+
+class RepairResponse(_message.Message):
+    __slots__ = ("is_replaced", "equal_to")
+    IS_REPLACED_FIELD_NUMBER: _ClassVar[int]
+    EQUAL_TO_FIELD_NUMBER: _ClassVar[int]
+    is_replaced: bool
+    equal_to: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, is_replaced: _Optional[bool] = ..., equal_to: _Optional[_Iterable[int]] = ...) -> None: ...

@@ -41,8 +41,6 @@ async def test_failed_table_is_listed_with_error_line():
     assert list(response.errors) == ["table \\xff: a part of its data is damaged"]
     assert response.tables["\\xff"].leader == "0"
     fine = response.tables["fine"]
-    assert response.tables["\\xff"].is_faulty
-    assert (fine.HasField("is_faulty"), fine.is_faulty) == (True, False)
     assert (fine.logSize, fine.dbSize, fine.leader) == (10, 20, "1")
     assert (fine.raftTerm, fine.raftIndex, fine.raftAppliedIndex) == (2, 4, 3)
 
