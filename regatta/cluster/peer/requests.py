@@ -20,6 +20,8 @@ class PeerRequests:
     async def ask(self, request: bytes, patience_s: float) -> bytes:
         """Return the response. Raises OSError or TimeoutError if there is none."""
         async with self._lock:
+            if self._caller is not None and self._caller.ended.done():
+                self.close()  # the peer has restarted since the last request
             try:
                 if self._caller is None:
                     self._caller, self._epoch = await self._connect()

@@ -218,6 +218,20 @@ def test_requests_use_separate_connection_and_reconnect(tmp_path: Path) -> None:
     run(scenario())
 
 
+def test_request_does_not_use_connection_that_is_known_to_be_closed(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
+            assert await one.transport.ask(2, b"abc") == b"cba"
+            for hearer in list(two.transport._inbound_requests.values()):
+                hearer.end()
+            caller = one.transport._requests[2]._caller
+            assert caller is not None
+            await caller.ended
+            assert await one.transport.ask(2, b"abc") == b"cba"
+
+    run(scenario())
+
+
 def test_request_handler_is_cancelled_when_requester_gives_up(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
