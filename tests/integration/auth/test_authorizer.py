@@ -107,6 +107,7 @@ ROWS = [
     Row(MEMBERS + "List", pb.ListMembersRequest(), ("operator",)),
     Row(MEMBERS + "Remove", pb.RemoveMemberRequest(id=99), ("operator",)),
     Row(MEMBERS + "Transfer", pb.TransferRequest(id=99), ("operator",)),
+    Row(MEMBERS + "Repair", pb.RepairRequest(id=99, table=b"tmp"), ("operator",)),
     Row(MAINTENANCE + "Hash", pb.HashRequest(), ("operator",)),
     Row(MAINTENANCE + "Reset", pb.ResetRequest(member_id=99), ("operator",)),
     Row(REFLECTION, ServerReflectionRequest(list_services="*"), EVERYBODY),

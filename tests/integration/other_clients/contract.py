@@ -364,6 +364,18 @@ CASES = [
         *("Members/Remove", "a standalone node", pb.RemoveMemberRequest(id=1)),
         (PRECONDITION, "this node runs standalone"),
     ),
+    Case(
+        *("Members/Repair", "no table", pb.RepairRequest(id=1)),
+        ("INVALID_ARGUMENT", "table must be set"),
+    ),
+    Case(
+        *("Members/Repair", "unknown node", pb.RepairRequest(id=9, table=b"table")),
+        ("NOT_FOUND", "node 9 is not a member of this cluster"),
+    ),
+    Case(
+        *("Members/Repair", "a standalone node", pb.RepairRequest(id=1, table=b"table")),
+        (PRECONDITION, "node 1 is the only member"),
+    ),
     Case("Maintenance/Hash", "all", pb.HashRequest()),
     Case(
         *("Maintenance/Promote", "not a follower cluster", pb.PromoteRequest()),

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,8 @@ from regatta.base.errors import (
     ResourceExhausted,
     Unavailable,
 )
+from regatta.cluster.members import member_changes
+from regatta.cluster.replica.opening import nodes_in
 from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse, RepairQuery, RepairState
 from regatta.tables.consistency.agreement import Agreement
 from regatta.tables.consistency.suspects import ComparedRange, PartDigest
@@ -283,15 +286,20 @@ def test_replica_that_is_known_to_differ_sends_no_snapshot(tmp_path: Path) -> No
 @pytest.mark.long
 def test_replica_that_differs_is_a_source_if_no_other_is_left(tmp_path: Path) -> None:
     async def work(nodes: Cluster) -> None:
-        nodes.spoil(2)
-        await nodes.engines[2].peers.comparer.compare_part(
-            nodes.engines[2].tables.intact[TABLE], b"099", {1, 2}
-        )
-        await wait_until_async(lambda: nodes.reporting() == [1, 2])
-        await nodes.engines[1].peers.fetch_snapshots(only=TABLE)
-        assert nodes.wrong() == [1, 2]
+        nodes.spoil(3)
+        with pytest.raises(FailedPrecondition):
+            await nodes.repair(2)
+        await wait_until_async(lambda: nodes.reporting() == [3])
+        reconciler = nodes.engines[2].peers.reconciler
+        assert reconciler is not None
+        await reconciler.change(partial(member_changes.remove, node=1))
+        replica = nodes.engines[3].tables.intact[TABLE]
+        await wait_until_async(lambda: 1 not in nodes_in(replica.core.conf_state))
+        nodes.refusing = {1}
+        await nodes.engines[2].peers.fetch_snapshots(only=TABLE)
+        assert nodes.wrong() == [2, 3]
 
-    run(tmp_path, work, 2)
+    run(tmp_path, work)
 
 
 def test_running_and_ended_repairs_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
