@@ -1,6 +1,5 @@
 """The documentation matches the code, and its commands work."""
 
-import argparse
 import os
 import re
 import shutil
@@ -27,7 +26,7 @@ from regatta.server.api.rest import ROUTES
 from testing import java
 from testing.daemon import free_port
 from testing.toolchains import missing_tools
-from tests.integration.cli.grammar import LEAVES
+from tests.integration.cli.grammar import LEAVES, hidden_flags
 from tools.openapi import messages_in, tables as tables_of
 from tools.proto_comments import comments
 
@@ -303,13 +302,6 @@ def test_old_version_is_told_from_other_numbers() -> None:
 def test_leader_cluster_has_one_name(page: Path) -> None:
     names = r"\bhubs?\b|\b(?:origin|upstream)\s+cluster"
     assert re.findall(names, page.read_text(), re.IGNORECASE) == []
-
-
-def hidden_flags(command: str) -> set[str]:
-    """Return the flags that a command or an action accepts, but omits in its help."""
-    parser = LEAVES[command]
-    omitted = {name for name, flag in parser.flags.items() if flag.help == argparse.SUPPRESS}
-    return omitted | parser.aliases.keys()
 
 
 def hidden_spellings_in(text: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""Every command that a message suggests has all its arguments, and parses."""
+"""Every command that a message suggests has all its arguments, parses, and has documented flags."""
 
 import ast
 import re
@@ -12,6 +12,7 @@ import pytest
 from regatta.base.errors import StartError
 from regatta.cli.output.commands import with_connection
 from regatta.cli.registry import COMMANDS, module_of
+from tests.integration.cli.grammar import LEAVES, hidden_flags
 
 pytestmark = pytest.mark.lint
 
@@ -38,6 +39,12 @@ def messages(node: ast.AST) -> Iterator[str]:
                 yield from messages(child)
 
 
+def script_messages(source: str) -> Iterator[str]:
+    """Yield the commands in the console's JavaScript, with 1 for each inserted value."""
+    text = re.sub(r"\$\{[^}]*\}", "1", source).replace("\\`", "`")
+    yield from re.findall(r"`regatta [a-z][^`\n]*`", text)
+
+
 def problems(message: str) -> Iterator[str]:
     """Yield what is wrong with the commands in a message, as the command line prints it."""
     for line in re.findall(r"`regatta ([^`]+)`", Context().run(with_connection, message)):
@@ -48,12 +55,30 @@ def problems(message: str) -> Iterator[str]:
                 module_of(command).parser().parse_known_args(words)
             except StartError as error:
                 yield f"regatta {line}: {error}"
+            leaf = command if command in LEAVES else " ".join([command, *words[:1]])
+            hidden = hidden_flags(leaf) if leaf in LEAVES else set()
+            for flag in sorted(hidden & {word.partition("=")[0] for word in words}):
+                yield f"regatta {line}: the help does not list {flag}"
 
 
 def test_incomplete_command_is_detected() -> None:
     (message,) = messages(ast.parse('advice = f"run `regatta members replace {node}`"'))
     assert list(problems(message))
     assert not list(problems("run `regatta members replace 2 NEW-ID HOST:PORT`"))
+
+
+def test_hidden_spelling_in_a_script_is_detected() -> None:
+    source = r"const command = `\`regatta tables set-retention ${operand(table)} --to=1d\``;"
+    (message,) = script_messages(source)
+    assert list(problems(message))
+    assert not list(problems(message.replace("--to", "--retention")))
+
+
+def test_commands_that_the_console_suggests_parse() -> None:
+    scripts = (ROOT / "regatta/server/console").rglob("*.js")
+    texts = [text for path in scripts for text in script_messages(path.read_text())]
+    assert texts
+    assert [problem for text in texts for problem in problems(text)] == []
 
 
 def test_suggested_commands_parse() -> None:

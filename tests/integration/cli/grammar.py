@@ -1,5 +1,6 @@
 """The parsers of all commands and actions."""
 
+import argparse
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.registry import COMMANDS, module_of
 
@@ -19,3 +20,10 @@ WITHOUT_JSON = {
     "cheat": "it prints help",
     "completion": "it prints a script",
 }
+
+
+def hidden_flags(command: str) -> set[str]:
+    """Return the flags that a command or an action accepts, but omits in its help."""
+    parser = LEAVES[command]
+    omitted = {name for name, flag in parser.flags.items() if flag.help == argparse.SUPPRESS}
+    return omitted | parser.aliases.keys()

@@ -123,7 +123,7 @@ class History {
 function describeExtent({ retention_ms, oldest_revision, oldest_time_ms }, table, following) {
   const where = following?.is_local === false ? " at the leader cluster" : "";
   if (retention_ms === 0) {
-    const command = `\`regatta tables set-retention ${tableOperand(table)} --to=1d\``;
+    const command = `\`regatta tables set-retention ${tableOperand(table)} --retention=1d\``;
     return note(`This table's history is off. To switch it on, run ${command}${where}.`);
   }
   return facts(
