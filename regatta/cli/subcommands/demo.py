@@ -56,13 +56,33 @@ In another terminal:
   regatta get {table} pear"""
 
 
+class NodeExitedError(CommandError):
+    """The node has exited before it was ready."""
+
+
 def run(arguments: Sequence[str]) -> int:
     """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    api_port = chosen_port(options.port) if options.port else free_port(port)
-    admin_port = free_port(0 if api_port == preferred_admin_port else preferred_admin_port)
     for signal_number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(signal_number, interrupt)
+    # Another process may bind a port between its check and the node's start. Two demos may even
+    # make each other fail, so a later check would not tell: always try again with other ports.
+    with suppress(NodeExitedError):
+        return serve(*choose_ports(options.port, port, preferred_admin_port))
+    return serve(*choose_ports(options.port, 0, 0))
+
+
+def choose_ports(required_api: int | None, wanted_api: int, wanted_admin: int) -> tuple[int, int]:
+    """Return the API port and another port for the admin server. A wanted port of 0 means any."""
+    api_port = chosen_port(required_api) if required_api else free_port(wanted_api)
+    admin_port = free_port(wanted_admin)
+    while admin_port == api_port:
+        admin_port = free_port(0)
+    return api_port, admin_port
+
+
+def serve(api_port: int, admin_port: int) -> int:
+    """Run the node until the command is interrupted. Raises CommandError if it fails to start."""
     with (
         TemporaryDirectory(prefix="regatta-demo-") as directory,
         closing(readiness_socket()) as readiness,
@@ -129,7 +149,8 @@ def wait(readiness: socket.socket, node: "subprocess.Popen[bytes]", log: Path) -
             readiness.recv(100)
             return
     problem = log.read_text(errors="replace").strip().removeprefix("regatta: ")
-    raise CommandError(problem or "the node failed to start")
+    kind = CommandError if node.poll() is None else NodeExitedError
+    raise kind(problem or "the node failed to start")
 
 
 def fill(address: str) -> None:

@@ -1,13 +1,16 @@
 """`regatta demo` runs its own node, and does not touch other nodes."""
 
 import socket
-from contextlib import closing
+import subprocess
+import sys
+from contextlib import ExitStack, closing
 
 import pytest
 
 from regatta.cli.exits import FAILED, WRONG_USAGE
 from regatta.cli.subcommands.demo import LOCALHOST, free_port
 from testing.daemon import free_port as any_port
+from testing.waiting import TIMEOUT_S
 from tests.integration.cli.user import User
 
 pytestmark = pytest.mark.long
@@ -42,3 +45,27 @@ print(main(["demo", f"--port={taken}"]))
     done = user.shell("python script.py")
     assert done.out == f"{FAILED}\n".encode()
     assert "Address already in use" in done.err
+
+
+def test_demos_that_find_the_same_ports_free_both_start(user: User) -> None:
+    api_port, admin_port = any_port(), any_port()
+    script = f"""
+from regatta.cli.main import main
+from regatta.cli.subcommands import demo
+demo.port, demo.preferred_admin_port = {api_port}, {admin_port}
+bound_port = demo.bound_port
+demo.bound_port = lambda wanted: wanted or bound_port(0)
+main(["demo"])
+"""
+    with ExitStack() as stack:
+        demos = []
+        for _ in range(2):
+            demo = subprocess.Popen(
+                [sys.executable, "-c", script], env=user.variables, stdout=subprocess.PIPE
+            )
+            demos.append(stack.enter_context(demo))
+            stack.callback(demo.wait, TIMEOUT_S)
+            stack.callback(demo.terminate)
+        for demo in demos:
+            assert demo.stdout is not None
+            assert b"is running" in demo.stdout.readline()
