@@ -1,6 +1,7 @@
 """The parsers of all commands and actions."""
 
 import argparse
+
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.registry import COMMANDS, module_of
 

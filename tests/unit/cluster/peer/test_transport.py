@@ -224,9 +224,7 @@ def test_request_does_not_use_connection_that_is_known_to_be_closed(tmp_path: Pa
             assert await one.transport.ask(2, b"abc") == b"cba"
             for hearer in list(two.transport._inbound_requests.values()):
                 hearer.end()
-            caller = one.transport._requests[2]._caller
-            assert caller is not None
-            await caller.ended
+            await asyncio.sleep(1)  # virtual time passes once both sides have seen the close
             assert await one.transport.ask(2, b"abc") == b"cba"
 
     run(scenario())
