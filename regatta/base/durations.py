@@ -24,6 +24,10 @@ go_seconds_max = (2**63 - 1) / second_ns  # about 292 years
 text_length_max = 100  # far above any realistic duration; keeps the arithmetic small
 
 
+class DurationRangeError(ValueError):
+    """A duration is well-formed, but too long."""
+
+
 def parse_duration(text: str, seconds_max: float = go_seconds_max) -> float:
     """Return a duration in seconds. It may have a sign, and 0 needs no unit. Raises ValueError."""
     sign, parts = (-1, text[1:]) if text.startswith("-") else (1, text.removeprefix("+"))
@@ -40,5 +44,5 @@ def parse_duration(text: str, seconds_max: float = go_seconds_max) -> float:
         position = part.end()
     seconds: float = sign * total / (second_ns * 10**text_length_max)
     if abs(seconds) > seconds_max:
-        raise ValueError(text)
+        raise DurationRangeError(text)
     return seconds

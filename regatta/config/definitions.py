@@ -16,6 +16,7 @@ from regatta.config.flags import (
     PATH,
     PROPERTIES,
     REGISTRY_PROPERTIES,
+    RETENTION,
     SECRET,
     SIZE,
     SIZE_OR_OFF,
@@ -290,7 +291,7 @@ FLAGS = Flags(
         ),
         Flag(
             "history.retention",
-            DURATION_OR_OFF,
+            RETENTION,
             "24h",
             "how long replaced and deleted values stay readable, unless a table sets its own "
             "retention; 0s or off keeps none",

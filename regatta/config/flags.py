@@ -5,6 +5,7 @@ and their location. `resolve` picks the first source that sets a flag and parses
 """
 
 import json
+import math
 import re
 import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -230,6 +231,8 @@ UINT_OR_AUTO = Kind("count", "an unsigned integer or auto", parse_uint_or_auto, 
 SIZE = Kind("size", "a size in bytes", parse_size, "512MiB")
 DURATION = Kind("duration", "a duration with a unit", parse_duration, durations.EXAMPLES)
 SIZE_OR_OFF, DURATION_OR_OFF = or_off(SIZE), or_off(DURATION)
+# The check of the flag states its range.
+RETENTION = or_off(replace(DURATION, parse=lambda text: parse_duration(text, math.inf)))
 ADDRESS = Kind("host:port", "host:port", parse_address, "10.0.0.1:5012", has_empty=True, empty=None)
 STRINGS = Kind(
     "strings", "a list", parse_strings, "one,two", has_empty=True, empty=(), repeatable=True
@@ -388,6 +391,10 @@ def parsed(flag: Flag, text: str, given: FlagInput) -> Any:
     kind = flag.kind
     try:
         return kind.parse(text)
+    except durations.DurationRangeError:
+        problem = f"{given.place}: {quoted(text)} is out of range: no duration may exceed 292 years"
+        remedy = f"Use a value such as {kind.example}. {given.advice}".rstrip()
+        raise StartError(problem, remedy, usage=True) from None
     except ValueError:
         shown = "the value" if kind.secret else quoted(text)
         reason = quotes_around(text) if kind.secret else reason_for(text)

@@ -216,7 +216,7 @@ def from_environment() -> Context:
         except ValueError:
             remedy = "Use a value such as 5 or 300ms."
             raise StartError(
-                "REGATTA_CLIENT_TIMEOUT is not a duration", remedy, usage=True
+                "REGATTA_CLIENT_TIMEOUT is not a duration above 0 and up to 11d", remedy, usage=True
             ) from None
     return found
 

@@ -189,7 +189,7 @@ def period_s(text: str) -> float:
             return found
     except ValueError:
         pass
-    raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 24h or 7d")
+    raise argparse.ArgumentTypeError(f"{text!r} is not a duration above 0, such as 24h or 7d")
 
 
 def parser() -> Parser:

@@ -172,6 +172,9 @@ def retention(text: str) -> float | str:
     with suppress(ValueError):
         if (found := span_s(text)) == 0 or 0.001 <= found <= ttl_s_max:
             return found
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is out of range: use a duration from 1ms to 100 years, such as 7d, or off"
+        )
     raise argparse.ArgumentTypeError(
         f"{text!r} is not off, default, or a duration with a unit, such as 90m or 7d"
     )

@@ -17,6 +17,7 @@ from regatta.cli.arguments.moments import moment_at
 from regatta.cli.arguments.node_settings import gather
 from regatta.cli.registry import module_of
 from regatta.config import FLAGS
+from regatta.config.history import history_settings
 from regatta.server.api import rest_urls
 from regatta.server.api.call_context import NOBODY, Context
 from regatta.server.api.read_freshness import max_age
@@ -123,6 +124,24 @@ def test_error_names_field_and_shows_example(text: str) -> None:
             command_value(line, text)
     with pytest.raises(InvalidArgument, match=f"^wait must be a duration.*{example}"):
         rest_urls.Parameters(f"wait={quote(text)}", ["wait"]).duration_s("wait")
+
+
+@pytest.mark.parametrize("text", ["9999999w", "-1s"])
+def test_duration_out_of_range_is_told_the_range(text: str) -> None:
+    for line in DURATION_FLAGS:
+        if text.startswith("-") or "--full-every" not in line:  # a period may have any length
+            with pytest.raises(StartError, match=r"(above|from) (0|1ms)"):
+                command_value(line, text)
+
+
+def test_long_duration_of_a_node_is_told_the_range() -> None:
+    for name in {*node_flags("duration")} - {"history.retention"}:
+        with pytest.raises(StartError, match=r"out of range: .* 292 years"):
+            node_value(name, "9999999w")
+    with pytest.raises(StartError, match="between 0 and 100 years"):
+        history_settings(FLAGS.resolve(FLAGS.read(["--history.retention=9999999w"])[0]))
+    with pytest.raises(StartError, match="from 1ms to 100 years"):
+        command_value("tables set-retention t --retention", "100us")
 
 
 def test_number_without_unit_is_seconds_only_where_no_history_is_at_stake() -> None:
