@@ -1,8 +1,8 @@
 """Hides from Cython the parts of .pxd files that a module does not use.
 
 Cython translates every inline function of every .pxd file that a module reaches, and follows all
-their cimports. That is a quarter of its work, and the C compiler then discards the result. A name that
-is hidden by mistake is a compile error.
+their cimports. That is a quarter of its work, and the C compiler then discards the result. A name
+that is hidden by mistake is a compile error.
 """
 
 import io

@@ -112,6 +112,7 @@ GO_BY_IT = {
     "ext/regatta/storage/_recorder.pyx",
     "regatta/base/clock.pyi",
     "regatta/base/times.py",
+    "ext/regatta/base/_time_h.pxd",
     "ext/regatta/base/clock.pxd",
     "ext/regatta/base/clock.pyx",
     "ext/regatta/cluster/replica/_cluster_clock.pyx",
@@ -121,6 +122,7 @@ SYSTEM_CLOCK = re.compile(
     r"\btime\.(?:monotonic|perf_counter|time\b|time_ns)|\bimport monotonic|\bclock_gettime"
 )
 READ_THE_SYSTEM_CLOCK = {
+    "ext/regatta/base/_time_h.pxd",
     "ext/regatta/base/clock.pxd",
     "clients/python/regatta_client/clock.py",
     "regatta/tables/history/timeline.py",  # compares a time in a request with the present
