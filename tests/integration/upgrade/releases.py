@@ -75,7 +75,7 @@ PROPERTIES = {
     FORMAT_6: Properties(6, FEATURES_0_7, "group {} is there as of"),
     V0_8: Properties(13, FEATURES_0_8),
     # The format is not imported, so that the downgrade tests fail if it is raised by accident.
-    NEW: Properties(28, ~Feature.NONE),
+    NEW: Properties(29, ~Feature.NONE),
 }
 
 
