@@ -3,7 +3,8 @@
     python -m bench.client [--tls] [--rounds=15] [--only=get,get_many]
 
 The servers run on one core and this process on another. The servers are measured alternately, and
-each figure is the median of the rounds. Redis syncs every write, like Regatta.
+each figure is the median of the rounds. Redis syncs every write, like Regatta, and
+redis-py has its compiled parser.
 REGATTA_CLIENT_GRPC=1 measures the client without its compiled modules.
 """
 
@@ -146,9 +147,10 @@ def command_ms(node: Regatta, rounds: int) -> tuple[float, float]:
 @contextmanager
 def stores(*, has_tls: bool) -> Iterator[list]:
     """Start the servers and load all keys."""
-    has_redis = find_spec("redis") and shutil.which("redis-server")
+    has_redis = find_spec("redis") and find_spec("hiredis") and shutil.which("redis-server")
     if not has_redis:
-        print("SKIPPED Redis: it needs redis-server and `pip install redis`", file=sys.stderr)
+        needs = "redis-server and `pip install redis hiredis`"
+        print(f"SKIPPED Redis: it needs {needs}", file=sys.stderr)
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         certificate = Certificate.make(Path(directory))
         kinds = [Regatta, Redis] if has_redis else [Regatta]

@@ -1,5 +1,9 @@
 # Benchmarks; bench/README.md describes them.
 
+# ARGS="--go-regatta=PROGRAM" adds that peer; names in ARGS select benchmarks.
+bench-manual: $(DEV) ## run the benchmarks of docs/performance.md; needs an idle machine and `make test-programs`
+	.venv/bin/python -m bench.manual $(ARGS)
+
 # Needs two cores and the OpenSSL headers. ARGS="--server=NAME,URL,CERTIFICATE" adds another server.
 bench-load: $(DEV) ## compare reads and writes with a plain Python server
 	.venv/bin/python -m bench.load.table --runs=$(or $(RUNS),3) $(ARGS)

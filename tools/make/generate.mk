@@ -34,6 +34,9 @@ dashboard: .venv/.built ## generate deploy/grafana/regatta.json, and validate it
 openapi: $(DEV) ## generate docs/openapi/regatta.json
 	.venv/bin/python -m tools.openapi >docs/openapi/regatta.json
 
+chart: .venv/.checkout ## draw docs/images/performance.svg from the results in docs/performance.md
+	.venv/bin/python -m tools.chart >docs/images/performance.svg
+
 # Schemathesis has its own environment, so that its many dependencies do not constrain ours.
 build/schemathesis/.installed: tools/requirements/schemathesis.txt | .venv/.checkout
 	$(STEP) "Creating build/schemathesis" .venv/bin/python -m venv --clear $(@D)
