@@ -18,12 +18,14 @@ from pathlib import Path
 from Cython.Build import Cache, cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
+from setuptools.modified import newer
 
 from tools import cython_checks, cython_pruning, optimization, options
 
 LMDB, NGHTTP2, LLHTTP = "third_party/lmdb/lib", "third_party/nghttp2/lib", "third_party/llhttp"
 ZSTD = "third_party/zstd/lib"
-HTTP2 = ("regatta.base.http2._streams", "regatta.base.http2._client", "regatta_client._calls")
+HTTP2_CLIENTS = ("regatta.base.http2._client", "regatta_client._calls")
+HTTP2 = ("regatta.base.http2._streams", *HTTP2_CLIENTS)
 SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
 HEADERS = [LMDB, ZSTD, f"{LLHTTP}/include", *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
 PROFILE = os.environ.get("REGATTA_BUILD", "release")
@@ -206,23 +208,31 @@ class BuildEach(build_ext):
 
     def build_extensions(self):
         if IS_GCC and PROFILE == "release":
+            os.makedirs(self.build_temp, exist_ok=True)
+            self.share_nghttp2()
             self.precompile_header()
         super().build_extensions()
 
     def precompile_header(self):
-        """Compile Python.h once for each set of options. GCC chooses the matching result."""
-        extensions = [extension for extension in self.extensions if len(extension.sources) == 1]
-        variants = {tuple(extension.extra_compile_args) for extension in extensions}
-        header = Path(self.build_temp, HEADER.name)
-        results = header.with_suffix(".h.gch")
-        shutil.rmtree(results, ignore_errors=True)
-        results.mkdir(parents=True)
-        shutil.copy(HEADER, header)
-        command = [*self.compiler.compiler_so, *(f"-I{path}" for path in self.include_dirs)]
-        for number, flags in enumerate(variants):
-            subprocess.run([*command, *flags, header, "-o", results / str(number)], check=True)
-        for extension in extensions:
-            extension.extra_compile_args = [*extension.extra_compile_args, "-include", str(header)]
+        """Compile Python.h once, for all extensions that consist of generated code."""
+        header = shutil.copy(HEADER, self.build_temp)
+        includes = [f"-I{path}" for path in self.include_dirs]
+        subprocess.run([*self.compiler.compiler_so, *includes, *COMPILE, header], check=True)
+        for extension in self.extensions:
+            if len(extension.sources) == 1:
+                extension.extra_compile_args = [*extension.extra_compile_args, "-include", header]
+
+    def share_nghttp2(self):
+        """Compile libnghttp2 once for both clients. The server's copy is inlined."""
+        clients = [extension for extension in self.extensions if extension.name in HTTP2_CLIENTS]
+        sources, flags = clients[0].sources[1:], clients[0].extra_compile_args
+        objects = self.compiler.object_filenames(sources, output_dir=self.build_temp)
+        if self.force or any(map(newer, sources, objects)):
+            self.compiler.compile(sources, self.build_temp, options.NGHTTP2_MACROS, HEADERS,
+                                  extra_postargs=flags)  # fmt: skip
+        for extension in clients:
+            extension.sources, extension.extra_objects = extension.sources[:1], objects
+            extension.depends = [*extension.depends, *objects]
 
     def run(self):
         super().run()

@@ -1,8 +1,8 @@
 """Hides from Cython the parts of .pxd files that a module does not use.
 
-Cython translates every inline function of every .pxd file that a module reaches, and follows all
-their cimports. That is a quarter of its work, and the C compiler then discards the result. A name
-that is hidden by mistake is a compile error.
+Cython translates all of every .pxd file that a module reaches, and follows all their cimports. That
+is half of its work, and the C compiler then discards most of the result. A name that is hidden by
+mistake is a compile error.
 """
 
 import io
@@ -13,7 +13,11 @@ from typing import Any
 
 from Cython.Compiler import Main, Scanning
 
-INLINE_FUNCTION = re.compile(r"^cdef inline [^(\n]*?(\w+)\(.*\n(?:(?:[ )].*)?\n)*", re.MULTILINE)
+# A structure, a class or a function, with its decorators and its indented lines.
+DEFINITION = re.compile(
+    r"^(?:@.*\n)*cdef (?:(?:packed )?struct |class |[\w *]*?(?=\w+\())(\w+).*\n(?:(?:[ )].*)?\n)*",
+    re.MULTILINE,
+)
 CIMPORT = re.compile(r"^from ([\w.]+) cimport (\([^)]*\)|[^#\n]*)", re.MULTILINE)
 COMMENT = re.compile(r"(?:^| )# .*", re.MULTILINE)
 
@@ -43,7 +47,7 @@ def used_names(source: str, declarations: Mapping[str, str]) -> set[str]:
 
 
 def pruned(text: str, used: set[str]) -> str:
-    """Return a .pxd file without the unused inline functions and cimports. No line moves."""
+    """Return a .pxd file without the unused definitions and cimports. No line moves."""
 
     def line_ends(found: re.Match[str]) -> str:
         return "\n" * found[0].count("\n")
@@ -52,9 +56,7 @@ def pruned(text: str, used: set[str]) -> str:
         items = ", ".join(imported(cimport, used))
         return (items and f"from {cimport[1]} cimport {items}") + line_ends(cimport)
 
-    text = INLINE_FUNCTION.sub(
-        lambda found: found[0] if found[1] in used else line_ends(found), text
-    )
+    text = DEFINITION.sub(lambda found: found[0] if found[1] in used else line_ends(found), text)
     return CIMPORT.sub(shortened, text)
 
 

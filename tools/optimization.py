@@ -10,16 +10,18 @@ INLINED = ("base.http2._streams", "storage._env")
 ZSTD = "storage._zstd"
 # C code through which every read or Put passes. -O3 would not speed it up.
 REQUEST_PATH = (
-    *("base.http1.", "base.http2._frame_checks", "base.http2._memory", "base.http2._stream"),
-    *("base.wire._checksum", "base.wire._command", "base.wire._flat_json", "base.wire._json"),
-    *("base.wire._key_values", "base.wire._snappy", "etcd._handler", "etcd._reads", "server.api."),
+    *("base.http1._framing", "base.http1._parser", "base.http2._frame_checks"),
+    *("base.http2._memory", "base.http2._stream", "base.wire._checksum", "base.wire._command"),
+    *("base.wire._flat_json", "base.wire._key_values", "base.wire._snappy"),
     *("storage._batch_reader", "storage._lookup", "tables.kv._node_handler", "tables.kv._read"),
     *("tables.kv._request", "tables.kv._write_request"),
 )
-# The rest of a Put, which gets all of -O1.
-WRITE_PATH = (
+# The rest of a Put, and of the requests of REST and etcd's API. These get all of -O1.
+FREQUENTLY_RUN = (
+    *("base.http1._session", "base.wire._json", "etcd._handler", "etcd._reads"),
     *(f"cluster.replica.{name}" for name in ("_pending", "driver", "ready", "replica")),
     *("raft._core", "raft._log", "raft._message", "raft._stable"),
+    *("server.api._native_rest", "server.api._rest_responses", "server.api._rest_urls"),
     *("storage._pairs", "storage._recorder", "storage._state_machine"),
 )
 # These run now and then, or spend all their time in LMDB, and get hardly any optimization.
@@ -53,9 +55,9 @@ def compile_options(module: str, *, is_gcc: bool) -> list[str]:
         return link_options(module, is_gcc=is_gcc)
     if name == ZSTD:
         return ["-fno-tree-vectorize"]  # it has its own vector code
-    if name.startswith(REQUEST_PATH):
+    if name in REQUEST_PATH:
         return []
-    if name in WRITE_PATH:
+    if name in FREQUENTLY_RUN:
         return ["-O1"]
     if name in RARELY_RUN or name.startswith(OBJECT_CODE):
         return ["-Og"]

@@ -41,6 +41,17 @@ def test_names_are_followed_through_other_files():
     assert "sum_of" not in pruned(NUMBERS, used)
 
 
+def test_structure_keeps_the_types_of_its_fields():
+    shapes = (
+        "cdef struct Point:\n    int x\ncdef struct Line:\n    Point start\n"
+        "@cython.final\ncdef class Canvas:\n    cdef Line line\ncdef Line *new_line(int x) nogil\n"
+    )
+    used = used_names("from shapes cimport new_line\n", {"shapes": shapes})
+    kept = pruned(shapes, used).split()
+    assert {"Point:", "Line:", "*new_line(int"} <= set(kept)
+    assert not {"@cython.final", "Canvas:"} & set(kept)
+
+
 def test_lines_keep_their_numbers():
     kept = pruned(NUMBERS, set()).splitlines()
     assert kept == [""] * 18 + NUMBERS.splitlines()[18:]
