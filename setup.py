@@ -214,13 +214,17 @@ class BuildEach(build_ext):
         super().build_extensions()
 
     def precompile_header(self):
-        """Compile Python.h once, for all extensions that consist of generated code."""
-        header = shutil.copy(HEADER, self.build_temp)
-        includes = [f"-I{path}" for path in self.include_dirs]
-        subprocess.run([*self.compiler.compiler_so, *includes, *COMPILE, header], check=True)
+        """Compile Python.h once for each set of options, since GCC 12 would apply the header's."""
+        command = [*self.compiler.compiler_so, *(f"-I{path}" for path in self.include_dirs)]
+        headers = {}
         for extension in self.extensions:
-            if len(extension.sources) == 1:
-                extension.extra_compile_args = [*extension.extra_compile_args, "-include", header]
+            if len(extension.sources) > 1:
+                continue
+            flags = tuple(extension.extra_compile_args)
+            if flags not in headers:
+                headers[flags] = shutil.copy(HEADER, f"{self.build_temp}/python{len(headers)}.h")
+                subprocess.run([*command, *flags, headers[flags]], check=True)
+            extension.extra_compile_args = [*flags, "-include", headers[flags]]
 
     def share_nghttp2(self):
         """Compile libnghttp2 once for both clients. The server's copy is inlined."""
