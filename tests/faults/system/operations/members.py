@@ -22,6 +22,7 @@ from tests.faults.system.world import Refused
 MEMBER = 1, 2, 3, 4
 IN_DOUBT_S = 2  # until a request that its client has given up has had its effect
 JOINING_S = 2
+REPAIR_S = 30
 HEALING_S_MAX = 200  # each snapshot can wait for an abandoned restore
 
 
@@ -120,6 +121,15 @@ async def recopy(place, waits):
     with suppress(TimeoutError):
         async with asyncio.timeout(None if waits else 0.01):  # the transfer outlives its request
             await rpc.call(address, "maintenance.v1.Maintenance/Reset", table=place.table.encode())
+
+
+@operation(Actor.OPERATOR, member=MEMBER, table=TABLE)
+async def repair_replica(place, member):
+    """Ask for the repair of a healthy replica, which has to stay as it is."""
+    async with place.client() as client:
+        node = place.cluster.node(member).id
+        repaired = await client.membership.repair(node, place.table, timeout_s=REPAIR_S)
+    Invariant.AGREEMENT.check(not repaired.is_replaced, "a repair replaced a healthy replica", node)
 
 
 async def repair_members(world, cluster):
