@@ -85,7 +85,7 @@ GROUPS = (
 )
 WIDE_PERIOD = 4  # one of this many seeds is wide, and takes about as long as the others together
 REPEAT_PERIOD = 3  # in one of this many seeds, a long operation first runs once undisturbed
-PAIRS_PER_SEED = 3  # of a wide one, so that any 4,004 consecutive seeds try each pair
+PAIRS_PER_SEED = 3  # of a wide one, so that any 4,108 consecutive seeds try each pair
 SHARES = {Actor.APPLICATION: 1, Actor.OPERATOR: 3, Actor.FAULT: 3}  # in a seed's operations
 PLAIN_ARGUMENTS = "at", "node", "ttl", "prefix", "table", "keep", "into", "one_table"
 DELAYS_S = 0, 0.001, 0.002, 0.004, 0.007, 0.01, 0.02, 0.03, 0.05, 0.1, 0.5

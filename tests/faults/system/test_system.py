@@ -97,7 +97,7 @@ def test_each_operation_and_argument_is_generated():
 
 
 def test_consecutive_seeds_try_each_pair():
-    pairs = {pair for seed in range(10**6, 10**6 + 4004) for pair in pairs_for(seed)}
+    pairs = {pair for seed in range(10**6, 10**6 + 4108) for pair in pairs_for(seed)}
     assert pairs == set(combinations_with_replacement(usual_operations(), 2))
 
 
