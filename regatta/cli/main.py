@@ -13,14 +13,16 @@ from regatta.base.printable import printable
 from regatta.base.start_error import StartError
 from regatta.cli.exits import FAILED, INTERRUPTED, SUCCESS, UsageError, exit_code_of
 from regatta.cli.registry import COMMANDS, module_of
-from regatta_client import failure_log
 
 
 def entry() -> NoReturn:
     """Run the command in sys.argv, then exit the process."""
     if os.getpid() == 1:
         exit_on_sigterm()
-    failure_log.is_enabled = False  # commands report failures in their own words
+    with suppress(ImportError):  # a command that needs the client explains that it is missing
+        from regatta_client import failure_log
+
+        failure_log.is_enabled = False  # commands report failures in their own words
     code = main()
     if logging := sys.modules.get("logging"):  # most commands never import it, to start faster
         logging.shutdown()
