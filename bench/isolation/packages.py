@@ -25,7 +25,7 @@ class GoNode(Node):
     def command(self) -> list[str]:
         """Return the command line of the server."""
         address = f"--api.address=http://127.0.0.1:{self.port}"
-        return [*go_regatta_command(self.program, self.directory), address]
+        return [*go_regatta_command(self.program, self.directory, self.raft_port), address]
 
     def wait_until_serving(self) -> None:
         """Wait until the table can be read, and create it if necessary."""

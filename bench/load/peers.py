@@ -55,9 +55,9 @@ class EtcdNode(Server):
             return False
 
 
-def go_regatta_command(program: Path, directory: Path) -> list[str]:
+def go_regatta_command(program: Path, directory: Path, raft_port: int) -> list[str]:
     """Return the command line of a single node of Go Regatta, without the flags of its API."""
-    raft = f"127.0.0.1:{free_port()}"
+    raft = f"127.0.0.1:{raft_port}"  # stored in the directory, so the same at each start
     return [
         *(str(program), "leader", "--log-level=ERROR", "--replication.enabled=false"),
         *(f"--raft.address={raft}", f"--raft.initial-members=1={raft}"),
@@ -86,12 +86,12 @@ class GoRegattaNode(Server):
 
     def __init__(self, directory: Path, certificate: Certificate, program: Path) -> None:
         super().__init__(directory, certificate)
-        self.program = program
+        self.program, self.raft_port = program, free_port()
 
     def command(self) -> list[str]:
         """Return the node's command line."""
         return [
-            *go_regatta_command(self.program, self.directory),
+            *go_regatta_command(self.program, self.directory, self.raft_port),
             f"--api.address=https://127.0.0.1:{self.port}",
             f"--api.cert-filename={self.certificate.certificate_path}",
             f"--api.key-filename={self.certificate.key_path}",
