@@ -65,7 +65,9 @@ class Request:
     def load(self, target: Target, protocol: str, count: int) -> h2load.Load:
         """Return the load that expects *count* responses of the size of a checked one."""
         body, response = self.body, self.send(target)
-        options = [f"--tls13-ciphers={CIPHER}", *(["--h1"] if protocol == HTTP1 else [])]
+        # A server whose OpenSSL prefers another group would need many times as long to connect.
+        options = [f"--tls13-ciphers={CIPHER}", "--groups=X25519"]
+        options += ["--h1"] if protocol == HTTP1 else []
         if self.is_grpc:
             body, response = frame(body or b""), frame(response)
             options += h2load.GRPC_OPTIONS
