@@ -27,6 +27,7 @@ from testing import java
 from testing.daemon import free_port
 from testing.toolchains import missing_tools
 from tests.integration.cli.grammar import LEAVES, hidden_flags
+from tools import chart
 from tools.openapi import messages_in, tables as tables_of
 from tools.proto_comments import comments
 
@@ -48,7 +49,7 @@ USER_PAGES = [
 ]
 MANUAL = [*USER_PAGES, *sorted((ROOT / "docs/internals").glob("*.md"))]
 # The pages that may mention old versions.
-ABOUT_VERSIONS = ("upgrading.md", "performance.md")
+ABOUT_VERSIONS = ("upgrading.md",)
 RELEASES = re.findall(r"^## (\d+\.\d+)\.", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
 OLD = "|".join(map(re.escape, RELEASES[1:]))
 # A number with a unit is a measurement. An earlier version "of" something else is a key's.
@@ -372,6 +373,11 @@ def test_readme_links_to_every_page() -> None:
 
 def test_package_page_has_no_relative_links() -> None:
     assert not LINK.search((ROOT / "tools/package.md").read_text())
+
+
+def test_chart_shows_the_results_of_the_performance_page() -> None:
+    drawn = chart.chart(chart.PAGE.read_text())
+    assert (ROOT / "docs/images/performance.svg").read_text() == drawn + "\n", "run `make chart`"
 
 
 def test_changelog_starts_with_current_version() -> None:
