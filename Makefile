@@ -120,7 +120,7 @@ endif
 	@touch $@
 
 .venv/.compiled: $(BUILD_SCRIPTS) $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
-	$(STEP) "Compiling: this takes a minute or two" $(SETUP) build_ext --inplace $(FORCE)
+	$(STEP) "Compiling: this takes a few minutes" $(SETUP) build_ext --inplace $(FORCE)
 	@touch $@
 
 .venv/.built: .venv/.compiled .venv/.installed
