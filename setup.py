@@ -45,7 +45,7 @@ IS_GCC = "Free Software Foundation" in subprocess.getoutput(shlex.join([*COMPILE
 SHARED = "regatta._cyutility"
 HEADER = Path("tools/precompiled.h")
 # A quarter of the generated code initializes the modules. It runs once, so it is not optimized.
-RUN_ONCE = ["-DCYTHON_SMALL_CODE=__attribute__((optimize(0)))"] if IS_GCC else []
+RUN_ONCE = ["-DCYTHON_SMALL_CODE=__attribute__((cold,optimize(0)))"] if IS_GCC else []
 # Function names are enough for profiles. Debug information takes up to a third longer to compile.
 QUICK = ["-g0", "-pipe", "-DCYTHON_COMPRESS_STRINGS=0", *RUN_ONCE]
 # GCC would clear structures with x86's string instructions, which start more slowly than memset.

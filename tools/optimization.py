@@ -10,26 +10,31 @@ INLINED = ("base.http2._streams", "storage._env")
 ZSTD = "storage._zstd"
 # C code through which every read or Put passes. -O3 would not speed it up.
 REQUEST_PATH = (
-    *("base.http1._framing", "base.http1._parser", "base.http2._frame_checks"),
-    *("base.http2._memory", "base.http2._stream", "base.wire._checksum", "base.wire._command"),
-    *("base.wire._flat_json", "base.wire._key_values", "base.wire._snappy"),
+    *(f"base.http2._{name}" for name in (
+        "frame_checks", "grpc", "handler", "memory", "request_checks", "stream", "work_limit",
+    )),
+    *(f"base.wire._{name}" for name in (
+        "checksum", "command", "flat_json", "key_values", "snappy",
+    )),
+    *("base.http1._framing", "base.http1._parser", "cluster.replica._leaders"),
     *("storage._batch_reader", "storage._lookup", "tables.kv._node_handler", "tables.kv._read"),
     *("tables.kv._request", "tables.kv._write_request"),
-)
-# The rest of a Put, and of the requests of REST and etcd's API. These get all of -O1.
+)  # fmt: skip
+# The rest of these requests, also of REST and etcd's API. They get all of -O1.
 FREQUENTLY_RUN = (
     *("base.http1._session", "base.wire._json", "etcd._handler", "etcd._reads"),
     *(f"cluster.replica.{name}" for name in ("_pending", "driver", "ready", "replica")),
-    *("raft._core", "raft._log", "raft._message", "raft._stable"),
+    *("raft._core", "raft._leader", "raft._log", "raft._message", "raft._stable"),
     *("server.api._native_rest", "server.api._rest_responses", "server.api._rest_urls"),
-    *("storage._pairs", "storage._recorder", "storage._state_machine"),
+    *("server.net._protocol", "server.net._tls_transport", "storage._lanes", "storage._pairs"),
+    *("storage._recorder", "storage._state_machine", "tables.kv._write"),
 )
 # These run now and then, or spend all their time in LMDB, and get hardly any optimization.
 RARELY_RUN = (
     *("base.http2._error_responses", "base.wire._format6", "server.net._sweep"),
     *(f"storage._{name}" for name in (
         "catalogue_commands", "check", "client_writes", "comparisons", "compression_reads",
-        "copy_gaps", "era_commands", "expiry_reader", "hidden", "history_reads", "logical_sizes",
+        "copy_gaps", "expiry_reader", "hidden", "history_reads", "logical_sizes",
         "meta_commands", "migration", "recovery", "restoring", "snapshot_transfer", "swaps",
         "table_owners", "training", "transfer_items", "undo_costs",
     )),
