@@ -1125,7 +1125,7 @@ class StatusRequest(_message.Message):
     def __init__(self, config: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("id", "version", "info", "tables", "config", "errors", "topic_problems")
+    __slots__ = ("id", "version", "info", "tables", "config", "errors", "topic_problems", "table_errors")
     class TablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1140,6 +1140,7 @@ class StatusResponse(_message.Message):
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     ERRORS_FIELD_NUMBER: _ClassVar[int]
     TOPIC_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    TABLE_ERRORS_FIELD_NUMBER: _ClassVar[int]
     id: str
     version: str
     info: str
@@ -1147,7 +1148,8 @@ class StatusResponse(_message.Message):
     config: _struct_pb2.Struct
     errors: _containers.RepeatedScalarFieldContainer[str]
     topic_problems: _containers.RepeatedCompositeFieldContainer[TopicProblem]
-    def __init__(self, id: _Optional[str] = ..., version: _Optional[str] = ..., info: _Optional[str] = ..., tables: _Optional[_Mapping[str, TableStatus]] = ..., config: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ..., errors: _Optional[_Iterable[str]] = ..., topic_problems: _Optional[_Iterable[_Union[TopicProblem, _Mapping]]] = ...) -> None: ...
+    table_errors: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., version: _Optional[str] = ..., info: _Optional[str] = ..., tables: _Optional[_Mapping[str, TableStatus]] = ..., config: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ..., errors: _Optional[_Iterable[str]] = ..., topic_problems: _Optional[_Iterable[_Union[TopicProblem, _Mapping]]] = ..., table_errors: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class TopicProblem(_message.Message):
     __slots__ = ("topic", "table", "reason", "message", "is_blocked")

@@ -80,13 +80,14 @@ class StatusFields(NamedTuple):
     id: str
     version: str
     tables: dict[str, TableStatus]
-    errors: list[str]  # one line for each table that has a problem
+    errors: list[str]  # one line for each problem of a table, or of the cluster's role
 
 
 class Status(StatusFields):
     """The status of one node."""
 
     topic_problems: Sequence[TopicProblem] = ()  # of the Kafka topics that it consumes
+    table_errors: Sequence[str] = ()  # the errors about a failed or differing replica on this node
 
 
 class Member(NamedTuple):
@@ -298,6 +299,7 @@ def to_status(message: Any) -> Status:
         for name, table in message.tables.items()
     }
     status = Status(message.id, message.version, tables, list(message.errors))
+    status.table_errors = list(message.table_errors)
     status.topic_problems = [
         TopicProblem(
             problem.topic, problem.table, problem.reason, problem.message, problem.is_blocked

@@ -13,9 +13,11 @@ if TYPE_CHECKING:
 
 def as_text(status: "Status") -> str:
     """Format a node's status as human-readable lines."""
-    head = f"node {status.id}, version {status.version}"
-    errors = map(with_connection, status.errors)
-    lines = [head, *(f"{label_of(error)}: {printable(error)}" for error in errors)]
+    lines = [f"node {status.id}, version {status.version}"]
+    table_errors = set(status.table_errors)
+    for error in status.errors:
+        label = "DAMAGED" if error in table_errors else "UNHEALTHY"
+        lines.append(f"{label}: {printable(with_connection(error))}")
     for problem in status.topic_problems:
         text = printable(
             with_connection(f"topic {problem.topic}: {problem.message}", problem.table)
@@ -41,8 +43,3 @@ def size(count: int) -> str:
             return f"{count:,} {unit}"
         count >>= 10
     return f"{count:,} TiB"
-
-
-def label_of(error: str) -> str:
-    """Return the word that introduces an error: all are about damage or about a promotion."""
-    return "UNHEALTHY" if " was promoted " in error else "DAMAGED"

@@ -124,5 +124,6 @@ def status_response(tables: list[TableFigures]) -> StatusResponse:
             )
         )
         if table.failure:
-            response.errors.append(f"table {name}: {table.failure}")
+            response.table_errors.append(f"table {name}: {table.failure}")
+    response.errors.extend(response.table_errors)
     return response

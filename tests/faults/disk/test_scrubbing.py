@@ -1,5 +1,6 @@
 """A running node scrubs its data, rejects requests to damaged tables, and can be repaired."""
 
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -75,6 +76,8 @@ def test_damage_during_downtime_is_found_and_repaired(node: Node) -> None:
             assert error_of(calls.put, other) == ""
         assert "1 tables are damaged" in fetch(node, "/readyz").text
         wait_until(lambda: "table second is damaged" in node.stderr)
+        status = subprocess.run(node.asking("status"), capture_output=True, text=True)
+        assert "\nDAMAGED: table second: " in status.stdout
     # The error is the same in every process.
     for _ in range(8):
         with node.channel() as channel:

@@ -205,6 +205,7 @@ def test_follower_reports_that_its_leader_is_silent(site):
     status = json.loads(run(eu, "replication", "status", "-o", "json").stdout)
     assert (status["role"], status["lag_s"]) == ("follower", None)
     assert status["errors"] == here.status().errors
+    assert "\nUNHEALTHY: no cluster is known to accept writes" in run(eu, "status").stdout
     assert [(table["name"], table["is_held"]) for table in status["tables"]] == [("table", False)]
     [member] = json.loads(run(eu, "members", "list", "--wait", "-o", "json").stdout)
     assert (member["id"], member["role"]) == (1, "voter")
