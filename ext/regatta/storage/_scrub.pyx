@@ -337,6 +337,8 @@ cdef class Scrub:
             fault = self._value_fault(<uint8_t *>key.data + key.size, size, key)
         if fault != NULL:
             self.compares_counts = False  # wrong counts would only repeat this fault
+            if self.stage == STAGE_PAIRS:
+                last_table = self._at_most_newest(last_table)
             code = self._confirm(page, fault, first_table, last_table)
         if code != 0:
             self._set_position(key)
@@ -476,7 +478,6 @@ cdef class Scrub:
         cdef uint64_t first_table = 0
         cdef uint64_t last_table = LAST_TABLE
         cdef TreeKind kind = TREE_FREE if self.stage == STAGE_FREE else TREE_PAIRS
-        cdef Counters counters
         cdef Key position
         cdef int code
         if self.stage == STAGE_PAIRS:
@@ -485,9 +486,7 @@ cdef class Scrub:
             if end.size >= TABLE_ID_SIZE:
                 # The end is exclusive.
                 last_table = number_read(end.data) - (end.size == TABLE_ID_SIZE)
-            elif counters_load(self.txn, self.environment.meta, &counters) == 0:
-                # Tables that are created or emptied later have higher ids.
-                last_table = counters.next_table - 1
+            last_table = self._at_most_newest(last_table)
         code = self._confirm(page, what, first_table, last_table)
         if code != 0:
             position.data, position.size = self.position, self.position_size
@@ -502,6 +501,16 @@ cdef class Scrub:
         else:
             self._set_position(end)
         return STOPPED
+
+    cdef uint64_t _at_most_newest(self, uint64_t table) noexcept nogil:
+        """Limit the end of a damaged range, so that it spares tables that get their ids later.
+
+        The keys of the expiry index begin with higher numbers than any table id.
+        """
+        cdef Counters counters
+        if counters_load(self.txn, self.environment.meta, &counters) != 0:
+            return table
+        return min(table, counters.next_table - 1)
 
     cdef int _suspect_table(self, uint64_t table) noexcept nogil:
         """Record that a table's counts are wrong, after counting twice."""

@@ -269,12 +269,26 @@ def test_only_damaged_tables_are_blocked(machine: StateMachine) -> None:
     assert not machine.failure
 
 
-def test_damage_in_last_page_does_not_affect_later_table_ids(machine: StateMachine) -> None:
+def table_id_of(environment: Environment) -> int:
+    """Return the id of the last table."""
+    with ReadSnapshot(environment) as snapshot:
+        return snapshot.find(b"t%d" % (TABLES - 1)).table_id
+
+
+@pytest.mark.parametrize("ttl_count", [0, 300])  # the expiry index follows the last table
+def test_damage_in_last_page_does_not_affect_later_table_ids(
+    machine: StateMachine, ttl_count: int
+) -> None:
     filler = Filler(machine)
+    for number in range(ttl_count):
+        pair = KeyValue(key=b"ttl-%060d" % number, value=b"1", deadline_ms=1 << 42)
+        filler.apply(0, Command(kv=pair))
     filler.fill(100)
     environment = machine.environment
     file = Path(environment.path) / "data.mdb"
-    last = Trees(file).leaves[b"data"][-1]
+    content, last_key = file.read_bytes(), struct.pack(">Q", table_id_of(environment)) + b"000099"
+    leaves = Trees(file).leaves[b"data"]
+    (last,) = (page for page in leaves if last_key in content[page * PAGE : (page + 1) * PAGE])
     put_bytes(file, last * PAGE + PAGE - 1, b"\xff")
     Scrubber(environment, limits.scrub_bytes_per_second).run_round(Scrub(environment))
     with pytest.raises(DataLoss):
