@@ -191,7 +191,9 @@ def test_page_says_that_history_is_off(browser: Browser, node: Daemon, kv: KV) -
         set_retention = unary(channel, TABLES, "SetRetention", SetRetentionResponse)
         set_retention(SetRetentionRequest(name="off", off=True))
     with opened(browser, node, "browse/off/k/history") as page:
-        expect(page.get_by_text("history is off")).to_contain_text("set-retention off --to=1d")
+        expect(page.get_by_text("history is off")).to_contain_text(
+            "set-retention off --retention=1d"
+        )
 
 
 def test_comparison_keeps_most_common_lines(browser: Browser, node: Daemon) -> None:
