@@ -551,6 +551,7 @@ class ReadyHandler:
     def _continue_after_replacement(self, replica: Replica, snapshot: Snapshot) -> None:
         self._release_backlog(replica, replica.give_up(REPLACED))
         replica.queued_index = replica.done = snapshot.index
+        replica.replacement_count += 1
         self._notify_listeners(replica, [], [])
         self.release(replica)
 

@@ -131,6 +131,7 @@ class Replica:
         self.held_appends: list[tuple[Message, list[Message]]] = []
         # If set, no entries are applied until a snapshot has replaced the table.
         self.is_held = False
+        self.replacement_count = 0  # how often that has happened; the old data may have been wrong
         # Called with applied entries before their callers get a response. Called with empty lists
         # after a snapshot has replaced the table, the table was deleted, or the replica stopped.
         self.listeners: list[Callable[[list[Entry], list[Result]], None]] = []

@@ -41,7 +41,9 @@ class WatchOptions(NamedTuple):
 
     request: bytes  # without the selected keys and the revision
     authorization: bytes
-    line: int | None  # as in TableWatch
+    # As in TableWatch.
+    line: int | None
+    replacement_count: int
 
 
 class Watch:
@@ -63,7 +65,8 @@ class Watch:
         request.key, request.range_end = selected(request)
         if isinstance(context, ContinuedContext):
             watch, reported_s = await self._engine.watch(request), context.reported_s
-            watch.line, watch.is_running = context.line, True
+            watch.line, watch.is_running = context.options.line, True
+            watch.replacement_count = context.options.replacement_count
         else:
             await self._catch_up(request, context)
             watch = await self._engine.watch(request)
@@ -115,9 +118,11 @@ class Watch:
         for field in OWN_FIELDS:
             common.ClearField(field)
         authorization = (context.metadata("authorization") or "").encode("latin-1")
+        options = WatchOptions(
+            common.SerializeToString(), authorization, watch.line, watch.replacement_count
+        )
         context.is_handed_over = table.native.add(
-            *(context.call, WatchOptions(common.SerializeToString(), authorization, watch.line)),
-            *(request.key, request.range_end),
+            *(context.call, options, request.key, request.range_end),
             keys_only=request.keys_only,
             prev_kv=request.prev_kv,
             every_key=request.every_key,
@@ -134,7 +139,7 @@ class ContinuedContext(Context):
     """The context of a watcher that native code has handed back."""
 
     reported_s: float  # when the last progress response was sent
-    line: int | None  # as in TableWatch
+    options: WatchOptions
 
 
 class ContinuedWatch(GrpcExchange):
@@ -155,7 +160,7 @@ class ContinuedWatch(GrpcExchange):
         headers = [(b"authorization", options.authorization)] if options.authorization else []
         self.context = context = ContinuedContext(headers, connection.peer, None, connection)
         context.call, context.begun_s, context.reported_s = call, begun_s, reported_s
-        context.line = options.line
+        context.options = options
 
     async def _request(self) -> tuple[Any, int, int]:
         return self._request_message, 0, 0

@@ -63,6 +63,7 @@ class TableWatch:
         # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
         self.line: int | None = None  # stands for that index while the watch waits in native code
+        self.replacement_count = replica.replacement_count  # when the client got its state
         self._first_done = replica.done  # the last applied index when the watch was created
         self._last_write = self._start.last_write
         # The last key sent, while the state is being sent; otherwise None.
@@ -97,7 +98,12 @@ class TableWatch:
     def is_current(self) -> bool:
         """Whether the client has everything that this node has applied."""
         is_behind = self._index is None or self._index < self.replica.done
-        return self._last_key is None and not is_behind
+        return self._last_key is None and not is_behind and not self._has_suspect_state
+
+    @property
+    def _has_suspect_state(self) -> bool:
+        """Whether the client has its state from a replica that was repaired since."""
+        return self._request.state and self.replacement_count != self.replica.replacement_count
 
     @property
     def complete_index(self) -> int | None:
@@ -193,6 +199,7 @@ class TableWatch:
         if table is None:
             with ReadSnapshot(self._data) as snapshot:
                 table = self._find(snapshot)
+        self.replacement_count = self.replica.replacement_count
         has_begun = self._index is not None or self._start.revision > 0
         floor = newest_revision(table) if has_begun else 0
         token = WatchPosition(floor, table.incarnation, needs_state=True).token
@@ -270,6 +277,8 @@ class TableWatch:
             raise NotFound("the table was deleted", reason=Reason.TABLE_GONE)
         if replica.failure:
             raise Unavailable(replica.failure, reason=Reason.REPLICA_FAILED)
+        if self._has_suspect_state:
+            return [self._begin_state()]
         if self.is_current:
             return []
         is_sending_state = self._last_key is not None

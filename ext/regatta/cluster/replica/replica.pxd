@@ -23,6 +23,7 @@ cdef class Replica:
     cdef public bint is_installing
     cdef public bint is_asleep
     cdef public bint is_held
+    cdef public uint64_t replacement_count
     cdef public str failure
     cdef public bint is_deleted
     cdef readonly Backlog backlog
