@@ -76,10 +76,17 @@ class ChunkWriter:
         if not replica.failure:
             handler.replace(replica, snapshot)
         await poll_until(lambda: not replica.is_held or replica.failure, poll_s)
-        # As long as the transfer's record exists, a restart resets a log that ends before the
-        # snapshot. So keep the record until the log is on disk.
-        ticket = log.queued
-        await poll_until(lambda: log.committed >= ticket or self._storage.failure, poll_s)
+        # Until the next checkpoint, a crash brings the old table back. And as long as the
+        # transfer's record exists, a restart resets a log that ends before the snapshot. So keep
+        # the record until both are on disk.
+        checkpointer = self._storage.checkpointer
+        logged, applied = log.queued, self._storage.machine.committed
+        checkpointer.ask()
+
+        def is_durable() -> bool:
+            return log.committed >= logged and checkpointer.durable >= applied
+
+        await poll_until(lambda: is_durable() or self._storage.failure, poll_s)
         self.discard(replica)
 
     def discard(self, replica: Replica) -> None:
