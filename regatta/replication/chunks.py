@@ -72,6 +72,7 @@ class TableSender:
 
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
         offer = self._offers.require(snapshot, self._position.table)
+        self._engine.peers.comparer.check_source(offer.table.group)
         if offer.table.meta.key_space.changed and not self._knows_key_spaces:
             raise FailedPrecondition(str(CannotHaveKeySpace()), reason=Reason.UPGRADE_REQUIRED)
         chunk = await self._as_of_swap(snapshot, offer) or await self._newest(snapshot, offer)

@@ -3,6 +3,8 @@
 import argparse
 import math
 import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from regatta.base.errors import Outcome, Reason
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
 DESCRIPTION = """\
 Replace a node's replica of a table if it differs from that of a majority of the voters. The table
-stays readable and writable, and the command can be sent to any node.
+stays in use, and the command can be sent to any node.
 
 The nodes compare their replicas first. Nothing is changed if the node agrees with the majority, or
 if there is no majority. Otherwise the node fetches a snapshot from that majority, and the nodes
@@ -40,15 +42,29 @@ def repair(client: "Client", found: Target, options: argparse.Namespace) -> None
         remedy = "Is a shell variable empty?"
         raise CommandError("a table name is empty", remedy, exit_code=WRONG_USAGE)
     fields: list[results.Fields] = []
-    for name in options.tables:
+    for position, name in enumerate(options.tables):
         table = os.fsencode(name)
-        with errors_explained(found, name):
+        with others_named(options.tables, position), errors_explained(found, name):
             repaired = repair_table(client, options.id, table, options.timeout or math.inf)
         if not results.is_json(options):
             print_text(f"{table_name(table)}: {result_text(options.id, repaired)}")
         listed_name = table.decode(errors="backslashreplace")
         fields.append({"name": listed_name, "id": options.id, **repaired._asdict()})
     results.print_result(options, fields)
+
+
+@contextmanager
+def others_named(names: Sequence[str], position: int) -> Iterator[None]:
+    """Add to the error about one table what has happened to the other tables."""
+    try:
+        yield
+    except CommandError as error:
+        sentences = [error.remedy]
+        for label, others in ("Finished", names[:position]), ("Not tried", names[position + 1 :]):
+            if shown := [table_name(os.fsencode(name)) for name in others]:
+                sentences.append(f"{label}: {', '.join(shown)}.")
+        error.remedy = " ".join(filter(None, sentences))
+        raise
 
 
 def repair_table(client: "Client", node: int, table: bytes, timeout_s: float) -> "Repaired":
@@ -69,18 +85,19 @@ def explained(error: "RegattaError", node: int, table: bytes) -> CommandError | 
     from regatta_client.errors import NoConnection
 
     name = table_name(table)
+    error.text = error.metadata.get("problem", error.text)  # without the words about a write
     if error.reason == Reason.OTHER_REPLICA_DIFFERS:
         other = error.metadata["node"]
         line = command_line("members repair", other, os.fsdecode(table))
         return CommandError(
             f"node {node} agrees with the majority on {name}, but node {other} differs",
-            f"Nothing was changed. Run `{line}`.",
+            f"The table was not changed. Run `{line}`.",
         )
     if error.reason == Reason.MEMBER_NOT_FOUND:
         return CommandError(error.text, "`regatta members list` shows the IDs.")
     if EXIT_CODES.get(error.code) != NO_RESPONSE or isinstance(error, NoConnection):
         return None
-    problem = error.metadata.get("problem", error.text)  # without the words about a write
+    problem = error.text
     if error.code == "DEADLINE_EXCEEDED":
         problem = f"the repair of {name} has not ended within --timeout"
     remedy = "" if error.outcome == Outcome.NOT_APPLIED else INTERRUPTED

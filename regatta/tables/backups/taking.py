@@ -161,6 +161,7 @@ async def begin(
         ) from None
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(request.table))
+    engine.peers.comparer.check_source(table.group)
     chunk_request = ChunkRequest(group=table.group, table=request.table, for_backup=True)
     if request.since_index:
         chunk_request.index = await continued_index(engine, table, request, clearance)

@@ -16,7 +16,7 @@ from contextlib import suppress
 from google.protobuf.message import DecodeError
 
 from regatta.base import limits
-from regatta.base.errors import DataLoss, RegattaError
+from regatta.base.errors import DataLoss, Outcome, Reason, RegattaError, Unavailable
 from regatta.base.printable import listed, table_name
 from regatta.base.threads import background_pool
 from regatta.base.waiting import poll_until
@@ -114,9 +114,10 @@ class Comparer:
         command = self._encode(Command(type=Command.COMPARE, comparison=comparison))
         async with asyncio.timeout(limits.compare_wait_s):
             index = (await self._driver.propose(replica, command, work_us=0)).index
+        unknown = ComparedRange(index, behind, replica.core.conf_state.voters)
 
         def part() -> ComparedRange:
-            return self._parts.get((replica.id, index)) or ComparedRange(index, behind)
+            return self._parts.get((replica.id, index), unknown)
 
         def is_complete() -> bool:
             missing = set(awaited) - part().found.keys()
@@ -137,6 +138,18 @@ class Comparer:
         """Return the members of the majority that this node's replica is known to differ from."""
         return self._outvoted_by.get(replica.id, set()) & set(nodes_in(replica.core.conf_state))
 
+    def check_source(self, group: int) -> None:
+        """Raise Unavailable if a replica must not be copied, since it is known to be wrong."""
+        replica = self._driver.handler.by_group.get(group)
+        if replica is not None and (better := self.better_sources(replica)):
+            name = self._name_of(group)
+            raise Unavailable(
+                f"the replica of table {table_name(name)} on node {self._node} differs from that "
+                f"of {nodes(better)}: use another node, or {repair_advice(self._node, name)}",
+                reason=Reason.REPLICA_FAILED,
+                outcome=Outcome.NOT_APPLIED,
+            )
+
     # Log entries.
 
     def _on_entries(self) -> None:
@@ -154,9 +167,8 @@ class Comparer:
             ):
                 continue
             if not comparison.index:
-                self._begin_part(
-                    replica, ComparedRange(index, comparison.behind), comparison.size, snapshot
-                )
+                new = ComparedRange(index, comparison.behind, replica.core.conf_state.voters)
+                self._begin_part(replica, new, comparison.size, snapshot)
             elif part := self._parts.get((group, comparison.index)):
                 self._add_digest(
                     replica, part, comparison.node, PartDigest(comparison.digest, comparison.end)

@@ -1,7 +1,6 @@
 """Determines which replicas of a table differ, from the digests of its parts."""
 
-from collections import Counter
-from collections.abc import Container
+from collections.abc import Collection, Container
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -23,6 +22,7 @@ class ComparedRange:
 
     index: int
     behind: bytes  # the part begins after this key
+    voters: Collection[int]
     found: dict[int, PartDigest] = field(default_factory=dict)  # by node
     is_evaluated: bool = False  # further digests are late
 
@@ -33,9 +33,26 @@ class ComparedRange:
 
     def outliers(self) -> set[int]:
         """Return the nodes that differ from the majority, or all nodes if there is no majority."""
-        votes = Counter(result.digest for result in self.found.values() if result.digest)
-        right = next((digest for digest, count in votes.items() if 2 * count > votes.total()), 0)
-        return {node for node, result in self.found.items() if not right or result.digest != right}
+        groups = self.groups(self.found.keys())
+        is_disputed = len(groups) > 1
+        right = (group for group in groups.values() if not is_disputed or self.is_majority(group))
+        return self.found.keys() - next(right, set())
+
+    def groups(self, nodes: Collection[int]) -> dict[PartDigest, set[int]]:
+        """Group *nodes* by their digests, without those that have none or are damaged."""
+        groups: dict[PartDigest, set[int]] = {}
+        for node, finding in self.found.items():
+            if finding.digest and node in nodes:
+                groups.setdefault(finding, set()).add(node)
+        return groups
+
+    def is_majority(self, nodes: set[int]) -> bool:
+        """Return whether *nodes* can outvote the others.
+
+        Learners have no vote, since they may all have copied one wrong replica. A single voter
+        needs a learner that agrees, since nothing else shows that the voter is right.
+        """
+        return len(nodes) > 1 and 2 * len(nodes.intersection(self.voters)) > len(self.voters)
 
     def unlike(self, node: int) -> set[int]:
         """Return the nodes whose digest differs from that of *node*."""

@@ -110,7 +110,7 @@ class Peers:
         self._ask = ask
         fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
         self._driver.join(send, cork, fetcher.start_transfer, lambda: fetcher.transferred_bytes)
-        repairer = Repairer(self._tables, self.comparer, fetcher, self._node)
+        repairer = Repairer(self._data, self._tables, self.comparer, fetcher, self._node)
         self.repairs = Repairs(self._node, repairer.repair, ask, self._driver.is_reachable)
         reconciler = self.reconciler = Reconciler(
             *(self._driver, self._data, self._tables.catalogue, own, feature, connect),

@@ -21,6 +21,8 @@ from regatta.base.printable import client_name, table_name
 from regatta.base.waiting import poll_until
 from regatta.cluster.replica.replica import Replica
 from regatta.pb.peer_pb2 import RepairState
+from regatta.storage import ReadSnapshot
+from regatta.storage._env import Environment
 from regatta.tables.consistency.agreement import Agreement, find_agreement
 from regatta.tables.consistency.comparer import Comparer, nodes, repair_advice
 from regatta.tables.engine.local_tables import Tables
@@ -35,8 +37,11 @@ RETRY = "start any nodes that are down (see `regatta status --all`), and repeat 
 class Repairer:
     """Repairs this node's replicas. Each error has the outcome of the whole repair."""
 
-    def __init__(self, tables: Tables, comparer: Comparer, fetcher: Fetcher, node: int) -> None:
-        self._tables, self._comparer, self._fetcher, self._node = tables, comparer, fetcher, node
+    def __init__(
+        self, data: Environment, tables: Tables, comparer: Comparer, fetcher: Fetcher, node: int
+    ) -> None:
+        self._data, self._tables, self._node = data, tables, node
+        self._comparer, self._fetcher = comparer, fetcher
 
     async def repair(self, name: bytes, client: str) -> RepairState.Result:
         """Repair the replica of a table, unless it is healthy. *client* is logged."""
@@ -48,6 +53,7 @@ class Repairer:
         await self._wait_for_transfer(replica, name)
         before = await self._compare(replica, name)
         others = sorted(before.equal - {self._node})
+        self._fetcher.discard_unfinished(replica)
         if not self._needs_snapshot(before, name):
             return RepairState.Result(equal_to=others)
         await self._fetch(replica, name, others)
@@ -72,6 +78,17 @@ class Repairer:
                 "restart the node and repeat the repair, or replace the node if it does not start",
                 reason=Reason.REPLICA_FAILED,
             )
+
+    def _check_not_restoring(self, replica: Replica, name: bytes) -> None:
+        """Raise an error during a restore: the sources would wait for it, and then cancel it."""
+        with ReadSnapshot(self._data) as snapshot:
+            if snapshot.restoring(replica.id) is None:
+                return
+        raise FailedPrecondition(
+            f"table {table_name(name)} is being restored or copied, so nothing was changed: repeat "
+            "the repair when that has ended, or after `regatta restore --give-up`",
+            reason=Reason.OPERATION_IN_PROGRESS,
+        )
 
     def _needs_snapshot(self, found: Agreement, name: bytes) -> bool:
         """Return whether the replica is wrong. Raises an error unless it is clear what is right."""
@@ -116,17 +133,18 @@ class Repairer:
     async def _fetch(self, replica: Replica, name: bytes, sources: list[int]) -> None:
         """Replace the replica with a snapshot from *sources*."""
         await self._wait_for_transfer(replica, name)
+        self._check_not_restoring(replica, name)
         log.info("replacing table %s with a snapshot from %s", table_name(name), nodes(sources))
         try:
             await asyncio.shield(self._fetcher.start_transfer_from(replica, sources))
-        except Unavailable:
+        except Unavailable as error:
             self._check_running(replica, name)
             # Damage that was found meanwhile has relied on this transfer.
             if name in self._tables.damaged and self._tables.on_damaged is not None:
                 self._tables.on_damaged(replica)
             raise Unavailable(
-                f"the snapshot of table {table_name(name)} from {nodes(sources)} has stalled, and "
-                f"the log of node {self._node} says why; nothing was changed: {RETRY}",
+                f"the snapshot of table {table_name(name)} from {nodes(sources)} has stalled "
+                f"({error}), so nothing was changed: {RETRY}",
                 outcome=Outcome.NOT_APPLIED,
             ) from None
         self._tables.recheck(replica)
@@ -141,7 +159,7 @@ class Repairer:
                 f"node {node} has a new snapshot of table {table}, but differs from "
                 f"{nodes(found.equal)} again, so its disk may be at fault: replace the node with "
                 f"`regatta members replace {node} NEW-ID HOST:PORT`",
-                outcome=Outcome.UNKNOWN,
+                outcome=Outcome.APPLIED,
             )
         raise FailedPrecondition(
             f"node {node} has a new snapshot of table {table}, and its history starts over, but no "
@@ -153,9 +171,7 @@ class Repairer:
 
 def no_majority(found: Agreement, name: bytes) -> RegattaError:
     """Return the error for a comparison in which no majority of the voters agrees."""
-    problem = (
-        f"no majority of the voters agrees on table {table_name(name)}, so nothing was changed"
-    )
+    problem = f"no majority agrees on table {table_name(name)}, so nothing was changed"
     if found.silent:
         return Unavailable(
             f"{problem}; {nodes(found.silent)} did not take part in the comparison: {RETRY}",
@@ -164,6 +180,6 @@ def no_majority(found: Agreement, name: bytes) -> RegattaError:
         )
     return FailedPrecondition(
         f"{problem}: inspect the data of each node yourself, then replace the table on all of "
-        "them, such as with `regatta restore`",
+        "them, such as with `regatta restore --table`",
         reason=Reason.NO_MAJORITY,
     )

@@ -121,7 +121,7 @@ def plan_of(
     with engine.snapshot() as snapshot:
         timeline = Timeline(snapshot, name)
         timeline.check_not_deleted()
-        readable(timeline.table)
+        engine.peers.comparer.check_source(readable(timeline.table).group)
         revisions = timeline.newest, timeline.view(to).revision
     return RollbackPlan(engine, requester.client, name, keys, *revisions, engine.time_ms())
 

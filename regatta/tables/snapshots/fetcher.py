@@ -47,6 +47,7 @@ class ChosenSources:
 
     def __init__(self, nodes: Sequence[int]) -> None:
         self.nodes = deque(nodes)  # the first is asked until it fails
+        self.problem = ""  # why the last request got no chunk
         self._most_bytes = 0
         self._advanced_s: float | None = None  # None while the transfer waits for its first slot
 
@@ -148,6 +149,11 @@ class Fetcher:
         self._chosen[replica] = ChosenSources(sources)
         return self._start(replica, self._replace(replica))
 
+    def discard_unfinished(self, replica: Replica) -> None:
+        """Free the chunks that an interrupted transfer has stored, unless a transfer is running."""
+        if replica not in self._tasks and self._stored(replica.id).index:
+            self._writer.discard(replica)
+
     def progress_of(self, replica: Replica) -> TransferProgress | None:
         """Return the progress of a replica's running or queued transfer, or None."""
         return self._progress.get(replica, TransferProgress()) if replica in self._tasks else None
@@ -225,7 +231,8 @@ class Fetcher:
                 self._driver.handler.release(replica)
             self._writer.discard(replica)
         if chosen:
-            raise Unavailable("the snapshot transfer has stalled", outcome=Outcome.NOT_APPLIED)
+            problem = chosen.problem or "it has not advanced"
+            raise Unavailable(problem, outcome=Outcome.NOT_APPLIED)
 
     async def _transfer(
         self, replica: Replica, progress: TransferProgress, deadline_s: float | None = None
@@ -334,17 +341,20 @@ class Fetcher:
                     await self._ask(source, request.SerializeToString())
                 )
         except (OSError, TimeoutError, DecodeError) as error:
-            logger.warning("node %d sent no chunk of group %d: %s", source, replica.id, error)
+            self._note_refusal(replica, source, str(error), logging.WARNING)
             return None
         if response.problem:
-            logger.info(
-                "node %d sent no chunk of group %d: %s", source, replica.id, response.problem
-            )
+            self._note_refusal(replica, source, response.problem, logging.INFO)
             return None
         if replica.id == META_GROUP and not is_catalogue(response.sources):
             logger.warning("node %d sent an invalid catalogue", source)
             return None
         return response
+
+    def _note_refusal(self, replica: Replica, source: int, problem: str, level: int) -> None:
+        logger.log(level, "node %d sent no chunk of group %d: %s", source, replica.id, problem)
+        if chosen := self._chosen.get(replica):
+            chosen.problem = f"node {source}: {problem or 'no response'}"
 
     async def _add(
         self, replica: Replica, response: ChunkResponse, *, is_staged: bool = False

@@ -16,7 +16,7 @@ import pytest
 
 from regatta.cli.exits import FAILED, NO_RESPONSE, NOT_FOUND, SUCCESS, WRONG_USAGE
 from regatta.pb.mvcc_pb2 import StoredKeyValue
-from regatta_client import Compacted, RegattaError
+from regatta_client import Compacted, RegattaError, Unavailable
 from testing.daemon import Daemon
 from testing.etcd import add_etcd_port, etcd_client
 from testing.nodes import make_nodes, running
@@ -321,6 +321,88 @@ def test_repair_of_a_killed_node_can_be_repeated(
     assert repaired(admin, 2, table) == (True, [1, 3])
 
 
+def test_finished_repair_survives_a_kill(nodes: list[Daemon]) -> None:
+    # The second repair follows a checkpoint closely, so the next one is not due yet.
+    tables = ["durable-1", "durable-2"]
+    for table in tables:
+        spoil(nodes, table, {2: WRONG})
+    with client_of(nodes[0]) as client:
+        for table in tables:
+            assert client.membership.repair(2, table).is_replaced
+        nodes[1].kill_9()
+    nodes[1].start()
+    assert [values(nodes, table) for table in tables] == [[RIGHT] * 3] * 2
+
+
+def test_mirror_gets_the_repaired_value(nodes: list[Daemon], admin: User) -> None:
+    spoil(nodes, "mirrored", {2: WRONG})
+    with client_of(nodes[1]) as client, client.table("mirrored").mirror() as mirror:
+        assert mirror[key_of("mirrored")] == WRONG
+        assert repaired(admin, 2, "mirrored") == (True, [1, 3])
+        wait_until(lambda: mirror[key_of("mirrored")] == RIGHT, "the repaired value")
+        client.table("mirrored").put("later", "1")
+        wait_until(lambda: b"later" in mirror, "the next write")
+
+
+def follower_of(node: Daemon, table: str, directory: Path) -> Daemon:
+    """Return a follower cluster of one node, not yet started, that knows only *node*."""
+    following = (
+        f"--replication.leader-address=localhost:{node.port}",
+        f"--replication.ca-filename={node.certificate.certificate_path}",
+        f"--replication.tables={table}",
+    )
+    return make_nodes(directory, 1, *following)[0]
+
+
+def wait_for_value(nodes: list[Daemon], table: str, value: bytes) -> None:
+    def has_arrived() -> bool:
+        with suppress(RegattaError, KeyError):
+            return values(nodes, table) == [value] * len(nodes)
+        return False
+
+    wait_until(has_arrived, "the replication")
+
+
+def test_follower_renews_a_wrong_copy(nodes: list[Daemon], admin: User, tmp_path: Path) -> None:
+    spoil(nodes, "spread", {2: WRONG})
+    with running([follower := follower_of(nodes[1], "spread", tmp_path)]):
+        wait_for_value([follower], "spread", WRONG)
+        assert repaired(admin, 2, "spread") == (True, [1, 3])
+        there = User(tmp_path, variables_of(follower))
+        assert there.run("replication", "hold", "spread").code == SUCCESS
+        done = there.run("tables", "delete", "spread", "--yes")
+        assert done.code == SUCCESS, done.err
+        wait_for_value([follower], "spread", RIGHT)
+
+
+def test_outvoted_replica_is_not_copied(nodes: list[Daemon], admin: User, tmp_path: Path) -> None:
+    spoil(nodes, "source", {2: WRONG})
+    assert admin.run("members", "repair", 1, "source").code == FAILED
+    follower = follower_of(nodes[1], "source", tmp_path)
+    refusal = "the replica of table source on node 2 differs from that of nodes 1, 3"
+    with client_of(nodes[1]) as client:
+        wait_until(lambda: "table source" in " ".join(client.status().errors), "the report")
+        with pytest.raises(Unavailable, match=refusal):
+            client.table("source").rollback(to=1)
+        with pytest.raises(Unavailable, match=refusal):
+            client.backup(tmp_path / "backup", tables=["source"])
+        follower.launch()
+        try:
+            wait_until(lambda: refusal in follower.stderr, "the refusal of the copy")
+            assert repaired(admin, 2, "source") == (True, [1, 3])
+            client.backup(tmp_path / "backup", tables=["source"])
+            wait_for_value([follower], "source", RIGHT)
+        finally:
+            follower.kill_9()
+
+
+def test_error_names_the_tables_before_and_after(nodes: list[Daemon], admin: User) -> None:
+    spoil(nodes, "first", {})
+    done = admin.run("members", "repair", 2, "first", "missing", "last", "-o", "json")
+    assert done.code == NOT_FOUND
+    assert "Finished: first. Not tried: last." in " ".join(done.err.split())
+
+
 def test_repair_continues_after_an_interruption(nodes: list[Daemon], admin: User) -> None:
     with held_repair(nodes, admin, "slow") as command:
         command.send_signal(signal.SIGINT)
@@ -340,17 +422,8 @@ def test_follower_cluster_is_repaired(nodes: list[Daemon], tmp_path: Path) -> No
     )
     followers = make_nodes(tmp_path, 3, *following, short_elections=False)
     spoil(nodes, "followed", {})
-
-    def wait_for(value: bytes) -> None:
-        def has_arrived() -> bool:
-            with suppress(RegattaError, KeyError):
-                return values(followers, "followed") == [value] * 3
-            return False
-
-        wait_until(has_arrived, "the replication")
-
     with running(followers):
-        wait_for(RIGHT)
+        wait_for_value(followers, "followed", RIGHT)
         change_files(followers[1], "followed", RIGHT, WRONG)
         admin = User(tmp_path, variables_of(followers[0]))
         with being_written(nodes[0], "followed"):
@@ -358,7 +431,7 @@ def test_follower_cluster_is_repaired(nodes: list[Daemon], tmp_path: Path) -> No
         assert values(followers, "followed") == [RIGHT] * 3
         with client_of(nodes[0]) as client:
             client.table("followed").put(key_of("followed"), "later")
-        wait_for(b"later")
+        wait_for_value(followers, "followed", b"later")
 
 
 def test_bad_operands_are_refused(admin: User) -> None:

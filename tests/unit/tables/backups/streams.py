@@ -2,6 +2,9 @@
 
 from collections.abc import AsyncIterator
 
+import pytest
+
+from regatta.base.errors import InvalidArgument
 from regatta.pb.maintenance_pb2 import BackupRequest, RestoreInfo, RestoreMessage
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.tables.backups.restoring import restore
@@ -31,3 +34,14 @@ async def with_end(
     async for message in messages(chunks):
         yield message
     yield last
+
+
+async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
+    """Stage all records, and leave the restore unfinished."""
+    with pytest.raises(InvalidArgument, match="chunk expected"):
+        await restore(
+            engine,
+            RestoreInfo(table=TABLE, id=b"1" * 16),
+            with_end(chunks, RestoreMessage()),
+            "",
+        )

@@ -10,7 +10,6 @@ from regatta.base import limits
 from regatta.base.errors import DataLoss, FailedPrecondition, InvalidArgument, ResourceExhausted
 from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
 from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse
-from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.storage.disk_reserve import DiskReserve
 from regatta.storage.revision_floors import LONG_CLOCK
 from regatta.tables.backups.restoring import restore
@@ -18,18 +17,7 @@ from regatta.tables.engine import Engine
 from testing import virtual_time
 from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, put, write
 from tests.unit.storage.storage import damage
-from tests.unit.tables.backups.streams import backup, messages, put_back, with_end
-
-
-async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
-    """Stage all records, and leave the restore unfinished."""
-    with pytest.raises(InvalidArgument, match="chunk expected"):
-        await restore(
-            engine,
-            RestoreInfo(table=TABLE, id=b"1" * 16),
-            with_end(chunks, RestoreMessage()),
-            "",
-        )
+from tests.unit.tables.backups.streams import backup, begin_restore, messages, put_back
 
 
 async def ask(engine: Engine) -> ChunkResponse:

@@ -150,15 +150,16 @@ def test_damaged_replica_has_zero_digest(tmp_path: Path) -> None:
         group = (await engines[0].tables.for_write(TABLE)).id
         with engines[0].snapshot() as snapshot:
             index = snapshot.groups()[1].applied_index
-        whole = read_part(engines[0].snapshot(), group, ComparedRange(index, b""), 1 << 20)
+        whole = read_part(engines[0].snapshot(), group, ComparedRange(index, b"", (1, 2)), 1 << 20)
         assert whole is not None
         assert whole.digest
         assert (
-            read_part(engines[0].snapshot(), group, ComparedRange(index - 1, b""), 1 << 20) is None
+            read_part(engines[0].snapshot(), group, ComparedRange(index - 1, b"", (1, 2)), 1 << 20)
+            is None
         )
         engines[0].data.damage.add(0, 1 << 62)
         assert read_part(
-            engines[0].snapshot(), group, ComparedRange(index, b""), 1 << 20
+            engines[0].snapshot(), group, ComparedRange(index, b"", (1, 2)), 1 << 20
         ) == PartDigest(0, b"")
 
     run(tmp_path, work, 1, 2, 3)
@@ -174,7 +175,7 @@ def test_digest_includes_kafka_positions(tmp_path: Path) -> None:
         engine = nodes.engines[1]
         (index,) = await write(engine, source(end))
         group = (await engine.tables.for_write(TABLE)).id
-        found = read_part(engine.snapshot(), group, ComparedRange(index, b""), 1 << 20)
+        found = read_part(engine.snapshot(), group, ComparedRange(index, b"", (1, 2)), 1 << 20)
         await nodes.close()
         assert found is not None
         return found.digest

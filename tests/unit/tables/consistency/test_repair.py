@@ -20,6 +20,7 @@ from regatta.base.errors import (
 from regatta.cluster.members import member_changes
 from regatta.cluster.replica.opening import nodes_in
 from regatta.pb.peer_pb2 import ChunkRequest, ChunkResponse, RepairQuery, RepairState
+from regatta.storage._snapshot_transfer import stored_transfers
 from regatta.tables.consistency.agreement import Agreement
 from regatta.tables.consistency.suspects import ComparedRange, PartDigest
 from regatta.tables.engine.repair_calls import Repairs
@@ -28,6 +29,7 @@ from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.neighbours import TICK_S, Neighbours
 from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
 from tests.unit.storage.storage import tamper
+from tests.unit.tables.backups.streams import backup, begin_restore
 
 RIGHT, WRONG = b"0123456789", b"0123456780"
 PAIRS = {b"%03d" % number: RIGHT for number in range(200)}
@@ -133,6 +135,7 @@ def test_every_retry_asks_only_the_majority(tmp_path: Path) -> None:
         with pytest.raises(Unavailable, match="from nodes 3, 4, 5 has stalled") as caught:
             await nodes.repair(2)
         assert caught.value.outcome is Outcome.NOT_APPLIED
+        assert "connection refused" in str(caught.value)
         assert (set(nodes.asked), nodes.wrong()) == ({3, 4, 5}, [1, 2])
         nodes.refusing = {3, 4}
         assert await nodes.repair(2) == (True, [3, 4, 5])
@@ -191,6 +194,33 @@ def test_repair_waits_for_the_transfer_of_a_damaged_replica(tmp_path: Path) -> N
         nodes.refusing = set()
         assert (await nodes.repair(2))[1] == [1, 3]
         assert (nodes.wrong(), engine.tables.damaged) == ([], {})
+
+    run(tmp_path, work)
+
+
+@pytest.mark.long
+def test_repair_is_refused_during_a_restore(tmp_path: Path) -> None:
+    async def work(nodes: Cluster) -> None:
+        nodes.spoil(2)
+        await begin_restore(nodes.engines[1], await backup(nodes.engines[1]))
+        with pytest.raises(FailedPrecondition, match="--give-up") as caught:
+            await nodes.repair(2)
+        assert caught.value.reason == Reason.OPERATION_IN_PROGRESS
+        assert nodes.asked == []
+
+    run(tmp_path, work)
+
+
+@pytest.mark.long
+def test_repair_frees_the_chunks_of_an_interrupted_transfer(tmp_path: Path) -> None:
+    async def work(nodes: Cluster) -> None:
+        engine = nodes.engines[2]
+        fetcher, replica = engine.peers.fetcher, engine.tables.intact[TABLE]
+        request = ChunkRequest(group=replica.id, table=TABLE, reads_table_meta=True)
+        await fetcher._add(replica, await nodes.engines[1].peers.sender.make(request))
+        assert stored_transfers(engine.data)
+        assert await nodes.repair(2) == (False, [1, 3])
+        await wait_until_async(lambda: not stored_transfers(engine.data))
 
     run(tmp_path, work)
 
@@ -338,7 +368,18 @@ def test_running_and_ended_repairs_are_limited(monkeypatch: pytest.MonkeyPatch) 
     ],
 )
 def test_only_a_majority_of_all_voters_agrees(digests: dict[int, int], equal: set[int]) -> None:
-    agreement = Agreement((1, 2, 3), {1, 2, 3, 4})
+    agreement = Agreement({1, 2, 3, 4})
     found = {node: PartDigest(digest, b"") for node, digest in digests.items()}
-    agreement.add(ComparedRange(1, b"", found))
+    agreement.add(ComparedRange(1, b"", (1, 2, 3), found))
+    assert agreement.equal == equal
+
+
+@pytest.mark.parametrize(
+    ("digests", "equal"),
+    [({1: 5, 2: 9}, set()), ({1: 5}, set()), ({1: 5, 2: 9, 3: 5}, {1, 3})],
+)
+def test_single_voter_is_no_majority(digests: dict[int, int], equal: set[int]) -> None:
+    agreement = Agreement({1, 2, 3})
+    found = {node: PartDigest(digest, b"") for node, digest in digests.items()}
+    agreement.add(ComparedRange(1, b"", (1,), found))
     assert agreement.equal == equal

@@ -6,7 +6,7 @@ from regatta.base import limits
 from regatta.tables.consistency.rounds import ComparisonProgress
 from regatta.tables.consistency.suspects import ComparedRange, PartDigest
 
-PART = ComparedRange(7, b"c")
+PART = ComparedRange(7, b"c", (1, 2))
 
 
 @pytest.fixture
@@ -20,10 +20,10 @@ def test_next_part_begins_where_previous_ended(progress: ComparisonProgress) -> 
     assert not progress.can_advance()
     progress.advance(PART, PartDigest(5, b"k"))
     assert (progress.can_advance(), progress.has_more, progress.next_key) == (True, True, b"k")
-    progress.begin(ComparedRange(9, b"k"))
+    progress.begin(ComparedRange(9, b"k", (1, 2)))
     progress.advance(PART, PartDigest(5, b"k"))  # a late digest of the previous part
     assert not progress.can_advance()
-    progress.advance(ComparedRange(9, b"k"), PartDigest(5, b""))
+    progress.advance(ComparedRange(9, b"k", (1, 2)), PartDigest(5, b""))
     assert not progress.has_more
     assert not progress.is_due(1000)
     assert progress.is_due(0)
@@ -58,6 +58,6 @@ def test_table_with_differing_replicas_is_compared_again_sooner(
     progress.advance(PART, PartDigest(5, b""))
     assert not progress.is_due(1000)
     progress.suspects.evaluate(
-        ComparedRange(7, b"c", {1: PartDigest(5, b""), 2: PartDigest(6, b"")}), {1, 2}
+        ComparedRange(7, b"c", (1, 2), {1: PartDigest(5, b""), 2: PartDigest(6, b"")}), {1, 2}
     )
     assert progress.is_due(1000)

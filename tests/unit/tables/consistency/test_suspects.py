@@ -5,10 +5,10 @@ from regatta.tables.consistency.suspects import ComparedRange, PartDigest, Suspe
 RIGHT, WRONG, DAMAGED = 5, 6, 0
 
 
-def part(index: int, behind: bytes, end: bytes, **digests: int) -> ComparedRange:
+def part(index: int, behind: bytes, end: bytes, voters=(1, 2, 3), **digests: int) -> ComparedRange:
     """Return a part with the *digests* of nodes, which are named n1, n2 and so on."""
     found = {int(name[1:]): PartDigest(digest, end) for name, digest in digests.items()}
-    return ComparedRange(index, behind, found)
+    return ComparedRange(index, behind, voters, found)
 
 
 def evaluate(suspects: Suspects, found: ComparedRange) -> bool:
@@ -25,8 +25,21 @@ def test_replicas_that_differ_from_majority_are_suspect() -> None:
 def test_all_replicas_are_suspect_without_a_majority() -> None:
     assert part(1, b"", b"", n1=RIGHT, n2=WRONG).outliers() == {1, 2}
     assert part(1, b"", b"", n1=RIGHT, n2=WRONG, n3=7).outliers() == {1, 2, 3}
-    assert part(1, b"", b"", n1=RIGHT, n2=RIGHT, n3=WRONG, n4=WRONG).outliers() == {1, 2, 3, 4}
+    four = (1, 2, 3, 4)
+    assert part(1, b"", b"", four, n1=RIGHT, n2=RIGHT, n3=WRONG, n4=WRONG).outliers() == set(four)
+    assert part(1, b"", b"", four, n1=RIGHT, n2=RIGHT, n3=WRONG).outliers() == {1, 2, 3}
     assert part(1, b"", b"", n1=DAMAGED, n2=DAMAGED).outliers() == {1, 2}
+
+
+def test_learners_have_no_vote() -> None:
+    copied = part(1, b"", b"", n1=RIGHT, n2=WRONG, n3=RIGHT, n4=WRONG, n5=WRONG)
+    assert copied.outliers() == {2, 4, 5}
+    assert part(1, b"", b"", n1=RIGHT, n2=WRONG, n4=WRONG).outliers() == {1, 2, 4}
+
+
+def test_single_voter_needs_a_learner_that_agrees() -> None:
+    assert part(1, b"", b"", (1,), n1=WRONG, n2=RIGHT).outliers() == {1, 2}
+    assert part(1, b"", b"", (1,), n1=RIGHT, n2=WRONG, n3=RIGHT).outliers() == {2}
 
 
 def test_suspect_is_reported_once() -> None:
