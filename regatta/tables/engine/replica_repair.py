@@ -180,6 +180,6 @@ def no_majority(found: Agreement, name: bytes) -> RegattaError:
         )
     return FailedPrecondition(
         f"{problem}: inspect the data of each node yourself, then replace the table on all of "
-        "them, such as with `regatta restore --table`",
+        "them, such as with `regatta restore --table=TABLE`",
         reason=Reason.NO_MAJORITY,
     )
