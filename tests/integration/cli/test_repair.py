@@ -51,7 +51,9 @@ def gate_of(nodes: list[Daemon]) -> Path:
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
     directory = tmp_path_factory.mktemp("cluster")
-    found = make_nodes(directory, 3, f"--etcd.table={KEY_SPACE}", short_elections=False)
+    # Only repairs compare the replicas, so that a test decides when a difference becomes known.
+    flags = f"--etcd.table={KEY_SPACE}", "--raft.compare-interval=off"
+    found = make_nodes(directory, 3, *flags, short_elections=False)
     for node in found:
         add_etcd_port(node).executable = (
             sys.executable,
