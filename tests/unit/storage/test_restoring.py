@@ -168,7 +168,7 @@ def test_restore_survives_restart(tmp_path: Path) -> None:
 
 
 def carried_out(records: bytes) -> dict[bytes, bytes]:
-    """Return the table that results from applying the records."""
+    """Return the keys and values that result from applying the records, without their TTLs."""
     found: dict[bytes, bytes] = {}
     at = 0
     while at < len(records):
@@ -177,7 +177,7 @@ def carried_out(records: bytes) -> dict[bytes, bytes]:
         for pair in command.batch:
             if kind == Command.PUT_BATCH:
                 found[pair.key] = pair.value
-            else:
+            elif kind == Command.DELETE_BATCH:
                 found.pop(pair.key, None)
         if kind == Command.DELETE:
             high = command.range_end
