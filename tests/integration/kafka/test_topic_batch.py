@@ -30,8 +30,10 @@ from tests.integration.kafka.batch_model import (
 from tests.integration.kafka.mock_cluster import MockCluster, partition_count
 from tests.unit.storage.storage import GROUP, Applier, running
 
-# The encoder estimates a batch's size with the maximum width of each length and number.
-PART_SLACK_BYTES, RUN_SLACK_BYTES = 77, 10
+# The encoder estimates a batch's size with the maximum width of each length and number. For a part,
+# it reserves two heads of 6 bytes, a type of 2 and 136 for the numbers of the source, besides the
+# topic's name and ID. For a run, it reserves a head and a type; a pair's head has up to 5 bytes.
+PART_SLACK_BYTES, RUN_SLACK_BYTES = 2 * 6 + 2 + 136, 6 + 2 + 5
 
 
 def only_batch(polled: Polled) -> Command:
@@ -287,6 +289,17 @@ def test_oversized_record_gets_its_own_batch():
     polled = encode(messages, cursors_of(Cursor("orders", 0, 0)), 1000)
     assert [batch.record_count for batch in polled.batches] == [1, 1, 1]
     assert [batch.partitions for batch in polled.batches] == [((0, 1),), ((0, 2),), ((0, 3),)]
+
+
+def test_partitions_share_a_batch_within_the_reserved_size():
+    messages = [record(b"a", partition=partition) for partition in (0, 1)]
+
+    def batches(bytes_max: int) -> list[TopicBatch]:
+        cursors = cursors_of(Cursor("orders", 0, 0), Cursor("orders", 1, 0))
+        return encode(messages, cursors, bytes_max).batches
+
+    first, second = batches(0)
+    assert len(batches(len(first.command) + slack_bytes(first) + first_bytes(second))) == 1
 
 
 def test_next_poll_starts_at_moved_cursor():
