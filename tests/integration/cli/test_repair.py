@@ -346,14 +346,18 @@ def test_mirror_gets_the_repaired_value(nodes: list[Daemon], admin: User) -> Non
         wait_until(lambda: b"later" in mirror, "the next write")
 
 
-def follower_of(node: Daemon, table: str, directory: Path) -> Daemon:
-    """Return a follower cluster of one node, not yet started, that knows only *node*."""
-    following = (
+def following(node: Daemon, table: str) -> tuple[str, ...]:
+    """Return the flags of a follower cluster that knows only *node*."""
+    return (
         f"--replication.leader-address=localhost:{node.port}",
         f"--replication.ca-filename={node.certificate.certificate_path}",
         f"--replication.tables={table}",
     )
-    return make_nodes(directory, 1, *following)[0]
+
+
+def follower_of(node: Daemon, table: str, directory: Path) -> Daemon:
+    """Return a follower cluster of one node, not yet started."""
+    return make_nodes(directory, 1, *following(node, table))[0]
 
 
 def wait_for_value(nodes: list[Daemon], table: str, value: bytes) -> None:
@@ -417,12 +421,7 @@ def test_repair_continues_after_an_interruption(nodes: list[Daemon], admin: User
 
 
 def test_follower_cluster_is_repaired(nodes: list[Daemon], tmp_path: Path) -> None:
-    following = (
-        f"--replication.leader-address=localhost:{nodes[0].port}",
-        f"--replication.ca-filename={nodes[0].certificate.certificate_path}",
-        "--replication.tables=followed",
-    )
-    followers = make_nodes(tmp_path, 3, *following, short_elections=False)
+    followers = make_nodes(tmp_path, 3, *following(nodes[0], "followed"), short_elections=False)
     spoil(nodes, "followed", {})
     with running(followers):
         wait_for_value(followers, "followed", RIGHT)
