@@ -1,6 +1,7 @@
 """Hooks and fixtures for all tests."""
 
 import gc
+import logging
 import os
 import signal
 from collections.abc import Generator, Iterator
@@ -28,6 +29,7 @@ def pytest_configure(config: pytest.Config) -> None:
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     config.pluginmanager.register(watchdog)
+    logging.getLogger("asyncio").addFilter(lambda record: not is_late_grpc_event(record))
     if hasattr(config, "workerinput"):
         # With these variables set, pytest prints full diffs, which takes hours for large values.
         for name in ("CI", "BUILD_NUMBER"):
@@ -35,6 +37,16 @@ def pytest_configure(config: pytest.Config) -> None:
     wanted = os.environ.get("REGATTA_TESTED")
     if wanted and not Path(_session.__file__).is_relative_to(wanted):
         raise pytest.UsageError(f"the imported build {_session.__file__} is not in {wanted}")
+
+
+def is_late_grpc_event(record: logging.LogRecord) -> bool:
+    """Return whether the gRPC library has failed to deliver an event to a closed loop.
+
+    It finishes cancelled calls in a thread, for which no caller can wait. The next loop that uses
+    gRPC logs the failure, perhaps in another test.
+    """
+    error = record.exc_info and record.exc_info[1]
+    return "PollerCompletionQueue" in record.getMessage() and str(error) == "Event loop is closed"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
