@@ -36,8 +36,11 @@ class Connection(SweptConnection, asyncio.BufferedProtocol):
         """Whether all complete requests have been responded to."""
     def displace(self) -> None:
         """Close it in favour of another connection, over HTTP/2 with a GOAWAY."""
-    def start_drain(self) -> None:
-        """Ask the peer to use another connection, and close this one after the last response."""
+    def start_drain(self, ack_timeout_s: float = ...) -> None:
+        """Ask the peer to use another connection, and close this one after the last response.
+
+        Over HTTP/2, calls are accepted until the peer acknowledges that, or for *ack_timeout_s*.
+        """
     def drain_http1(self) -> None:
         """Close an HTTP/1.1 connection unless a request is in progress; then try again later."""
     def close_if_idle(self) -> None:

@@ -28,6 +28,9 @@ first_bytes_timeout_s = 10.0  # for a peer to send its first bytes
 close_notify_s = 0.5  # for a peer to respond to a TLS close_notify when the node stops
 keepalive_s = 120  # after which a peer that acknowledges or reads nothing is disconnected
 
+# For a peer to acknowledge the GOAWAY of an expired connection. Later calls are refused, so it
+# exceeds a client's pauses, such as for garbage collection.
+EXPIRED_ACK_TIMEOUT_S = 10.0
 TCP_NOTSENT_LOWAT = getattr(socket, "TCP_NOTSENT_LOWAT", 25)  # Linux's number
 
 logger = logging.getLogger("server")
@@ -135,7 +138,7 @@ class Listener:
             self._loop.call_soon(connection.abort)
             return
         self._connections[connection] = (
-            self._loop.call_later(self._age_s(), connection.start_drain) if self._age_s else None
+            self._loop.call_later(self._age_s(), self._expire, connection) if self._age_s else None
         )
         self._busy.add(connection)
         self._all_closed.clear()
@@ -143,6 +146,10 @@ class Listener:
         if self._stopping:
             # It was in its handshake when stop() was called.
             self._loop.call_soon(connection.start_drain)
+
+    def _expire(self, connection: Connection) -> None:
+        if not self._stopping:  # stop() has drained it already, with a shorter timeout
+            connection.start_drain(EXPIRED_ACK_TIMEOUT_S)
 
     def note_drained(self, connection: Connection) -> None:
         """Mark a connection as drained; called by the connection."""

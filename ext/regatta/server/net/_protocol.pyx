@@ -195,11 +195,11 @@ cdef class Connection(SweptConnection):
     def stream_count(self):
         return 0 if self.session is None else self.session.streams.call_count
 
-    def start_drain(self):
+    def start_drain(self, double ack_timeout_s=DRAIN_TIMEOUT_S):
         if self.is_closing or self.has_eof:
             return
         if self.session is not None:
-            self.start_timer(DRAIN_TIMEOUT_S, self.session.end_drain)
+            self.start_timer(ack_timeout_s, self.session.end_drain)
             self.session.start_drain()
             self.flush()
         elif self.http1 is None:

@@ -337,6 +337,41 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
+@pytest.mark.parametrize(("pause_s", "call_count"), [(9.9, 1), (10.1, 0)])
+def test_old_connection_accepts_calls_of_a_paused_peer(pause_s: float, call_count: int) -> None:
+    async def scenario() -> None:
+        calls: list[Call] = []
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: calls.append, lambda: 30)
+        paused = UnresponsiveClient(listener.addresses[0][1])
+        paused.send()
+        await asyncio.sleep(30 + pause_s)
+        paused.ask()
+        paused.send()
+        await asyncio.sleep(1)
+        assert len(calls) == call_count
+        paused.socket.close()
+        await listener.stop(1)
+
+    run_on_virtual_time(scenario())
+
+
+@pytest.mark.parametrize("stop_s", [29.5, 30.5])
+def test_old_connection_does_not_delay_stop(stop_s: float) -> None:
+    async def scenario() -> None:
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: echo, lambda: 30)
+        unresponsive = UnresponsiveClient(listener.addresses[0][1])
+        unresponsive.send()
+        await asyncio.sleep(stop_s)
+        start = clock.monotonic()
+        await listener.stop(30)
+        assert clock.monotonic() - start == pytest.approx(
+            DRAIN_TIMEOUT_S + listener_module.close_notify_s
+        )
+        unresponsive.socket.close()
+
+    run_on_virtual_time(scenario())
+
+
 def test_old_http1_connection_is_closed_after_its_response() -> None:
     async def scenario() -> None:
         calls: list[Call] = []
