@@ -58,12 +58,17 @@ cdef inline int on_invalid_frame(nghttp2_session *h2, const nghttp2_frame *frame
 
 cdef inline int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame,
                               void *streams) noexcept nogil:
-    """After a complete gRPC response, reset the stream, so that the peer stops sending its request.
+    """Queue what must follow a frame.
 
+    A PING follows the first GOAWAY of a drain. If both were queued together, it would go first.
+
+    After a complete gRPC response, the stream is reset, so that the peer stops sending its request.
     This is not done for plain HTTP, since some clients read the response only after sending their
     request.
     """
     cdef Stream *stream
+    if frame.hd.type == NGHTTP2_GOAWAY and (<Streams>streams).draining:
+        return 0 if (<Streams>streams).drained else (<Streams>streams).ping()
     if ((frame.hd.type != NGHTTP2_HEADERS and frame.hd.type != NGHTTP2_DATA)
             or not frame.hd.flags & NGHTTP2_FLAG_END_STREAM):
         return 0

@@ -24,7 +24,7 @@ cdef class Streams(Responder):
     cdef bint output_due                # libnghttp2 may have something to send
     cdef bint input_closed              # no more input is processed; remaining output is sent
     cdef bint draining                  # the first GOAWAY is sent, without a last stream
-    cdef bint drained                   # the final GOAWAY is sent, with the last stream
+    cdef bint drained                   # the final GOAWAY is queued or sent, with the last stream
     cdef bint broken                    # the connection is no longer usable
     cdef size_t consumed_bytes          # of the connection's window, by the current input
     cdef Buffer ready                   # frames that are sent before libnghttp2's output

@@ -284,7 +284,13 @@ cdef class Streams(Responder):
         return self.latest
 
     cdef int headers_begun(self, int stream_id) noexcept nogil:
-        cdef Stream *stream = stream_new(stream_id)
+        cdef Stream *stream
+        if self.drained:
+            # The final GOAWAY lets the peer retry this call, so it must not run. libnghttp2 only
+            # ignores new streams once that frame has left its queue.
+            self.incoming = NULL
+            return 0
+        stream = stream_new(stream_id)
         if stream == NULL:
             return NGHTTP2_ERR_CALLBACK_FAILURE
         link_append(&self.live, &stream.live)
@@ -782,11 +788,11 @@ cdef class Streams(Responder):
         return nghttp2_submit_ping(self.h2, 0, NULL)
 
     cdef int start_drain(self) noexcept nogil:
-        # The first GOAWAY asks the peer to use another connection. The final one names the last
-        # accepted call. It is sent when the PING is acknowledged, since then no more calls are in
-        # transit.
-        self.draining = True
-        return -1 if nghttp2_submit_shutdown_notice(self.h2) else self.ping()
+        # The first GOAWAY asks the peer to use another connection, and on_frame_sent adds a PING.
+        # The final one names the last accepted call. It is sent when the PING is acknowledged,
+        # since then no more calls are in transit.
+        self.draining = self.output_due = True
+        return nghttp2_submit_shutdown_notice(self.h2)
 
     cdef int send_goaway(self, uint32_t error_code, const char *text) noexcept nogil:
         if self.h2 == NULL or not self.draining or self.drained:

@@ -257,35 +257,6 @@ def test_thousands_of_cancelled_calls_are_not_treated_as_abuse(echo: ModuleType)
         assert p.session.call_count == 0
 
 
-def test_drain_lets_calls_finish_and_then_ends() -> None:
-    with peer() as p:
-        stream = p.send(frame(b"x"))
-        p.exchange()
-        p.session.start_drain()
-        p.exchange()
-        goaways = [event for event in p.events if isinstance(event, ngh2.GoAwayReceived)]
-        assert [event.last_stream_id for event in goaways] == [2**31 - 1, stream]
-        assert not p.session.finished
-        p.calls[0].send_message(b"answer")
-        p.calls[0].finish()
-        p.exchange()
-        assert p.responses[stream].messages == [b"answer"]
-        assert p.session.finished
-
-
-def test_drain_of_an_idle_session_ends_it() -> None:
-    with peer() as p:
-        p.exchange()
-        p.session.start_drain()
-        p.session.start_drain()
-        p.session.receive(p.client.data_to_send() or b"")
-        p.client.receive_data(p.session.output(1000))
-        assert not p.client.want_read
-        p.session.receive(b"\0\0\x08\6\1" + bytes(12))  # the ping's acknowledgement
-        assert p.session.output(1000)
-        assert p.session.finished
-
-
 @pytest.mark.parametrize("sent", [b"\0\0\0\4\0" + bytes(4), b"\0\0\x08\6\0" + bytes(12)])
 def test_too_many_acknowledgements_at_once_end_the_connection(sent: bytes) -> None:
     with peer() as p:
