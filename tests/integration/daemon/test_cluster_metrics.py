@@ -10,14 +10,19 @@ import pytest
 from regatta.pb.peer_pb2 import ChunkRequest
 from regatta.pb.regatta_pb2 import PutRequest, ResetRequest, ResetResponse
 from regatta.tables.snapshots.sender import Sender
-from testing.daemon import KV, unary
-from testing.nodes import cluster
+from testing.daemon import KV, Daemon, unary
+from testing.nodes import cluster, hash_of
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.scrape import scrape
 
 pytestmark = pytest.mark.long
 
 TRANSPORT = "dragonboat_transport_"
+SENT, RECEIVED = "snapshot_send_success_total", "received_snapshot_total"
+
+
+def counts(nodes: list[Daemon], name: str) -> list[float]:
+    return [scrape(node)(TRANSPORT + name) for node in nodes]
 
 
 def test_metrics_count_members_snapshots_and_failed_connections(tmp_path: Path) -> None:
@@ -26,13 +31,16 @@ def test_metrics_count_members_snapshots_and_failed_connections(tmp_path: Path) 
             KV(channel).put(
                 PutRequest(table=b"table", key=b"key", value=b"value"), timeout=TIMEOUT_S
             )
+        # A node that starts after the others have formed the cluster copies the catalogue.
+        wait_until(lambda: len({hash_of(node) for node in nodes}) == 1, "equal replicas")
+        sent_before, received_before = counts(nodes, SENT), counts(nodes, RECEIVED)
         with nodes[1].channel() as channel:
             reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
             reset(ResetRequest(operation=ResetRequest.NODE), timeout=TIMEOUT_S)
-        assert scrape(nodes[1])(f"{TRANSPORT}received_snapshot_total") >= 1
-        given = [scrape(node)(f"{TRANSPORT}snapshot_send_success_total") for node in nodes]
-        assert given[1] == 0
-        assert given[0] + given[2] >= 1
+        sent = counts(nodes, SENT)
+        assert counts(nodes, RECEIVED)[1] > received_before[1]
+        assert sent[1] == sent_before[1]
+        assert sum(sent) > sum(sent_before)
 
         before = scrape(nodes[0])
         assert before("regatta_members", role="voter") == 3
