@@ -34,6 +34,9 @@ class Connection(SweptConnection, asyncio.BufferedProtocol):
     @property
     def idle(self) -> bool:
         """Whether all complete requests have been responded to."""
+    @property
+    def has_protocol(self) -> bool:
+        """Whether it is known to use HTTP/2 or HTTP/1.1."""
     def displace(self) -> None:
         """Close it in favour of another connection, over HTTP/2 with a GOAWAY."""
     def start_drain(self, ack_timeout_s: float = ...) -> None:
@@ -54,8 +57,13 @@ class Connection(SweptConnection, asyncio.BufferedProtocol):
         """
     def report_half_close(self) -> None:
         """Tell the handler, only once, that the peer has closed its side."""
-    def close_transport(self) -> None:
-        """Close once the last bytes are sent, or abort if the peer does not read them."""
+    def close_when_sent(self, timeout_s: float, poll_count: int) -> None:
+        """Wait for the last bytes to be sent, and then give the peer *timeout_s* to close."""
+    def close_transport(self, waited_s: float = ...) -> None:
+        """Close once the last bytes are sent, or abort if the peer does not read them.
+
+        *waited_s* is the time that the peer has had for them already.
+        """
     def abort(self) -> None:
         """Close at once, and discard unsent data."""
     def close_if_silent(self) -> None:

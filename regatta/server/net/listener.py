@@ -148,8 +148,12 @@ class Listener:
             self._loop.call_soon(connection.start_drain)
 
     def _expire(self, connection: Connection) -> None:
-        if not self._stopping:  # stop() has drained it already, with a shorter timeout
+        if self._stopping:  # stop() has drained it already, with a shorter timeout
+            return
+        if connection.has_protocol:
             connection.start_drain(EXPIRED_ACK_TIMEOUT_S)
+        else:  # it could only be cut off, although its first request may be in transit
+            self._connections[connection] = self._loop.call_later(1, self._expire, connection)
 
     def note_drained(self, connection: Connection) -> None:
         """Mark a connection as drained; called by the connection."""

@@ -21,6 +21,7 @@ from regatta.server.net._sweep cimport Sweeper, SweptConnection
 from regatta.server.net.events import CONNECTION_ENDS
 from regatta.server.net.identify import parse_identity, peer_of
 from regatta.server.net.origin import refuse_all
+from regatta.server.net.send_queue import has_unsent_bytes
 
 cdef extern from "Python.h":
     int PyBUF_WRITE
@@ -34,10 +35,12 @@ cdef enum:
 
 cdef enum:
     WRITTEN_SHARE = 64          # a peer makes progress if it reads this share of the unsent bytes
+    SEND_POLLS_MAX = 100        # a slow or paused peer has 10 s to take the last bytes
 
 cdef double DRAIN_TIMEOUT_S = 1.0  # for a peer to acknowledge the GOAWAY, or to send a last request
 cdef double CLOSE_TIMEOUT_S = 2.0  # for a peer to close its side after ours, or for a response after that
 cdef double RESULT_TIMEOUT_S = 10.0  # the same, for a response that the peer cannot simply ask for again
+cdef double SEND_POLL_S = 0.1      # between checks whether the last bytes are sent
 cdef double FIRST_PROBE_S = 0.01   # until a PING checks whether a half-closed peer is still there
 cdef double LINGER_S = 10.0        # for a peer to finish sending a rejected body, and read the reason
 cdef double idle_s_max = limits.http1_idle_s_max
@@ -195,6 +198,10 @@ cdef class Connection(SweptConnection):
     def stream_count(self):
         return 0 if self.session is None else self.session.streams.call_count
 
+    @property
+    def has_protocol(self):
+        return self.session is not None or self.http1 is not None
+
     def start_drain(self, double ack_timeout_s=DRAIN_TIMEOUT_S):
         if self.is_closing or self.has_eof:
             return
@@ -245,7 +252,7 @@ cdef class Connection(SweptConnection):
 
     def close_if_silent(self):
         # An unused connection costs as much as one in use.
-        if not self.has_received or (self.session is None and self.http1 is None):
+        if not self.has_received or not self.has_protocol:
             self.abort()
         elif self.http1 is not None:
             self.close_if_idle()
@@ -419,23 +426,35 @@ cdef class Connection(SweptConnection):
         """Close the sending side, and wait for the peer: a reset could lose the last bytes."""
         cdef bint lingers = self.http1 is not None and self.http1.was_cut_short
         self.is_closing = True
-        self.start_timer(LINGER_S if lingers else CLOSE_TIMEOUT_S, self.close_transport)
         if self.http1 is not None:
             if self.http1.fault is not None:
                 self.listener.wrong_protocol.log_malformed(self.peer, self.http1.fault)
             self.http1.close()
             self.set_reading_paused(False)
         if self.has_eof:
-            self.close_transport()
+            self.transport.close()
         elif self.transport.can_write_eof():
             self.transport.write_eof()
         elif not lingers:
             self.transport.close()  # this waits for the peer's close_notify
+        self.close_when_sent(LINGER_S if lingers else CLOSE_TIMEOUT_S, 0)
+
+    def close_when_sent(self, double timeout_s, int poll_count):
+        # The kernel would go on sending after a close, but only until the peer sends anything,
+        # such as a window update.
+        if poll_count < SEND_POLLS_MAX and has_unsent_bytes(self.transport):
+            self.start_timer(SEND_POLL_S, partial(self.close_when_sent, timeout_s, poll_count + 1))
+            return
+        close = partial(self.close_transport, poll_count * SEND_POLL_S)
+        if self.has_eof:
+            close()
+        else:
+            self.start_timer(timeout_s, close)
         self.listener.note_drained(self)
 
-    def close_transport(self):
+    def close_transport(self, double waited_s=0.0):
         # A transport stays open while it has unsent bytes, even too few to pause writing.
-        self.start_timer(self.listener.response_idle_s_max, self.abort)
+        self.start_timer(self.listener.response_idle_s_max - waited_s, self.abort)
         self.transport.close()
 
     def flush_soon(self):

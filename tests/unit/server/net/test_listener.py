@@ -355,6 +355,21 @@ def test_old_connection_accepts_calls_of_a_paused_peer(pause_s: float, call_coun
     run_on_virtual_time(scenario())
 
 
+def test_old_connection_waits_for_its_first_bytes() -> None:
+    async def scenario() -> None:
+        listener = await listen("127.0.0.1", 0, None, None, lambda peer: echo, lambda: 1)
+        reader, writer = await asyncio.open_connection(*listener.addresses[0])
+        await asyncio.sleep(5.5)
+        writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
+        start = clock.monotonic()
+        assert (await reader.read()).startswith(b"HTTP/1.1 200 OK\r\n")
+        assert clock.monotonic() - start == pytest.approx(0.5 + DRAIN_TIMEOUT_S)
+        writer.close()
+        await listener.stop(1)
+
+    run_on_virtual_time(scenario())
+
+
 @pytest.mark.parametrize("stop_s", [29.5, 30.5])
 def test_old_connection_does_not_delay_stop(stop_s: float) -> None:
     async def scenario() -> None:
