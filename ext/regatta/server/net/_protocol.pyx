@@ -440,8 +440,8 @@ cdef class Connection(SweptConnection):
         self.close_when_sent(LINGER_S if lingers else CLOSE_TIMEOUT_S, 0)
 
     def close_when_sent(self, double timeout_s, int poll_count):
-        # The kernel would go on sending after a close, but only until the peer sends anything,
-        # such as a window update.
+        # A closed socket discards its unsent data if it receives more input, such as a window
+        # update.
         if poll_count < SEND_POLLS_MAX and has_unsent_bytes(self.transport):
             self.start_timer(SEND_POLL_S, partial(self.close_when_sent, timeout_s, poll_count + 1))
             return
