@@ -742,8 +742,10 @@ cdef class GroupLog(Backing):
 
     cpdef void append(self, list entries) except *:
         cdef Entry entry
+        # Three quarters of the journal. `take_in` writes an entry with up to an eighth before it.
+        cdef size_t entry_bytes_max = 3 * self.log.journal.batch_bytes_max
         for entry in entries:
-            if len(entry.data) > self.log.journal.batch_bytes_max:
+            if len(entry.data) > entry_bytes_max:
                 raise ValueError(f"entry {entry.index} is too large: {len(entry.data)} bytes")
             self.log.enqueue(ITEM_ENTRY, <uint32_t>entry.kind, self.group, entry.index, entry.term,
                              <const uint8_t *><char *>entry.data, <size_t>len(entry.data))

@@ -115,6 +115,19 @@ def test_batch_may_be_larger_than_journal(path: Path, tmp_path: Path) -> None:
     assert found(tmp_path / "after", entries) == entries
 
 
+def test_entry_may_take_most_of_the_journal(path: Path, tmp_path: Path) -> None:
+    entries: Entries = {}
+    with running(RaftLog, path) as log:
+        size = (path / "journal").stat().st_size
+        for number in range(3):
+            small, large = bytes([number]) * (size // 9), bytes([number]) * (size * 2 // 3)
+            append_batch(log, entries, [(1, small), (1, large), (2, large)])
+            crash(log, path, tmp_path / "after")
+            assert found(tmp_path / "after", entries) == entries
+        with pytest.raises(ValueError, match="is too large"):
+            log.group(3).append([Entry(1, 1, data=bytes(size * 3 // 4))])
+
+
 def test_ring_is_reused_after_checkpoint(path: Path, tmp_path: Path) -> None:
     entries: Entries = {}
     with running(RaftLog, path) as log:
