@@ -50,6 +50,7 @@ delay_slack_s = 0.0005  # not worth another timer
 stuck = "its disk is not responding"
 space_check_s = 1.0  # between disk space checks in a cluster
 recovery_poll_ms = 200  # a stuck storage thread sends no wake-up
+recovery_stall_s_max = 2.0  # the data thread first retries a batch without its history
 APP, SNAP = int(MessageType.APP), int(MessageType.SNAP)
 HEARTBEAT, HEARTBEAT_RESP = int(MessageType.HEARTBEAT), int(MessageType.HEARTBEAT_RESP)
 TRANSFER_LEADER = int(MessageType.TRANSFER_LEADER)
@@ -216,11 +217,14 @@ class Driver:
         """
         poll = select.poll()
         poll.register(self._wake, select.POLLIN)
-        idle_ms = 0
+        idle_ms, progress_s, batches = 0, clock.monotonic(), self._batches_seen
         self._note_logs()
         self._run()
         while True:
-            self._check_start(idle_ms / 1000)
+            now_s = clock.monotonic()
+            if not self.storage.stall_reason or batches != self._batches_seen:
+                progress_s, batches = now_s, self._batches_seen
+            self._check_start(idle_ms / 1000, now_s - progress_s)
             while self._recovering and self._recovering[-1].is_recovered:
                 self._recovering.pop()
             if not self._recovering:
@@ -242,16 +246,16 @@ class Driver:
             share = (replica.applied - replica.log.compacted_index) / max(stored.entry_count, 1)
             self.handler.compactor.note(replica, int(share * stored_bytes))
 
-    def _check_start(self, idle_s: float) -> None:
+    def _check_start(self, idle_s: float, stalled_s: float) -> None:
         """Raise StartError if the storage is stuck, or a replica has failed."""
         if self._start_error is not None:
             raise self._start_error
         if self.storage.failure:
             self._crash_report.write(self.storage.failure)
             raise StartError(self.storage.failure, "Check the disk and start again.")
-        if self.storage.stall_reason:
+        if stalled_s > recovery_stall_s_max:
             raise StartError(
-                f"cannot recover the log and data: {self.storage.stall_reason}",
+                f"cannot recover the log and data: {self.stall_reason}",
                 "Free disk space and start again.",
             )
         if idle_s > limits.storage_timeout_s:

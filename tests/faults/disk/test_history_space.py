@@ -109,6 +109,25 @@ def test_history_is_dropped_before_writes_are_rejected(client: Client, report: R
     )
 
 
+def test_recovery_does_not_wait_for_space_for_the_history(client: Client) -> None:
+    daemon = client.daemon
+    for number in range(150):
+        assert client.put(b"key/%05d" % number, os.urandom(30_000)) == OK
+    daemon.stop()
+    before = {path: path.read_bytes() for path in daemon.data_dir.iterdir()}
+    daemon.start()
+    client.close()
+    request = pb.DeleteRangeRequest(table=TABLE, key=b"key/", range_end=b"key0")
+    client.calls().delete_range(request, timeout=TIMEOUT_S)
+    daemon.kill_9()
+    for path, content in before.items():  # as if no checkpoint had followed the delete
+        path.write_bytes(content)
+    leave_free(daemon.disk, MIB)
+    daemon.start()
+    client.close()
+    assert client.everything() == {}
+
+
 def test_large_delete_does_not_wait_for_space_for_its_history(client: Client) -> None:
     for number in range(500):
         assert client.put(b"key/%05d" % number, os.urandom(30_000)) == OK
