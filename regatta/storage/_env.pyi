@@ -58,6 +58,12 @@ class Environment:
 
         Pages that the newest checkpoint needs are not counted.
         """
+    def free_run_pages(self, count_max: int) -> list[int]:
+        """Return, at index n, the free pages in contiguous runs of 2**n to 2**(n + 1) - 1 pages.
+
+        Considers up to *count_max* of the pages that `free_page_count` counts. The list is empty
+        if the free pages cannot be read.
+        """
     def disk_bytes(self) -> tuple[int, int]:
         """Return (bytes by which the file can still grow, size of its file system)."""
     @property

@@ -3,6 +3,10 @@
 LMDB's files never shrink, so the space for new data is what is free on the file system, plus the
 free pages inside the file. Measuring it takes two system calls. The free pages are only counted
 when the disk is nearly full.
+
+A large value needs contiguous pages, and extends the file if LMDB finds none, so it must fit into
+the file system. If large values used that up beside scattered free pages, no delete would make
+space for them again. So below a floor, only the free pages in long enough runs count for them.
 """
 
 import mmap
@@ -21,14 +25,23 @@ page_bytes = mmap.PAGESIZE  # LMDB uses the same page size
 command_pages = 2
 # A larger proposal needs contiguous pages, which the free ones inside the file may not be.
 one_page_bytes_max = page_bytes // 2
+write_floor_share = 0.25  # of the reserve, which large proposals leave free on the file system
+# Counting the runs of free pages reads each page number, so it is done less often on a larger disk.
+run_pages_max = 4 << 20
+run_disk_bytes_per_s, run_interval_s_max = 64 << 30, 1.0
 
 
 class FreeSpace:
     """The disk space that is left for one environment."""
 
     __slots__ = (
+        "_claimed_bytes",
+        "_disk_bytes",
         "_environment",
         "_lent_share",
+        "_reserve_bytes",
+        "_run_pages",
+        "_runs_due_s",
         "free_bytes",
         "is_tight",
         "lent_bytes",
@@ -46,6 +59,10 @@ class FreeSpace:
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
         self.is_tight = False  # so little space is left that free pages are counted
         self.short = False  # this environment caused the last rejection
+        self._disk_bytes = self._reserve_bytes = 0  # as last measured
+        self._run_pages: list[int] = []  # see Environment.free_run_pages
+        self._runs_due_s = float("-inf")  # when they may be counted again
+        self._claimed_bytes = 0  # by proposals since the runs were counted
 
     @property
     def path(self) -> str:
@@ -54,26 +71,47 @@ class FreeSpace:
 
     def measure(self, promised_bytes: int) -> None:
         """Measure the space; earlier proposals may still take *promised_bytes* of it."""
-        disk_free_bytes, disk_bytes = self._environment.disk_bytes()
-        reserve_bytes = min(
-            limits.disk_reserve_bytes_max, int(disk_bytes * limits.disk_reserve_share)
+        disk_free_bytes, self._disk_bytes = self._environment.disk_bytes()
+        self._reserve_bytes = min(
+            limits.disk_reserve_bytes_max, int(self._disk_bytes * limits.disk_reserve_share)
         )
         self.free_bytes = disk_free_bytes - promised_bytes - self.set_aside_bytes
-        self.spare_bytes = self.free_bytes - reserve_bytes
-        self.lent_bytes = int(reserve_bytes * self._lent_share)
+        self.spare_bytes = self.free_bytes - self._reserve_bytes
+        self.lent_bytes = int(self._reserve_bytes * self._lent_share)
         self.is_tight = self.spare_bytes < plenty_bytes
         if self.is_tight:
             self.spare_bytes += self._environment.free_page_count() * page_bytes
 
     def has_space(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         """Return whether there is space for *cost_bytes* more."""
-        spare_bytes = self.spare_bytes if adds_data else self.spare_bytes + self.lent_bytes
-        return spare_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not is_indivisible)
+        needed_bytes = cost_bytes if adds_data else cost_bytes - self.lent_bytes
+        if self.spare_bytes < needed_bytes:
+            return False
+        if not is_indivisible:
+            return True
+        if self.free_bytes < cost_bytes:
+            return False
+        floor_bytes = int(self._reserve_bytes * write_floor_share)
+        missing_bytes = needed_bytes + floor_bytes - self.free_bytes
+        # The cost is that of both environments.
+        return missing_bytes <= 0 or self._run_bytes(cost_bytes // 2) >= missing_bytes
+
+    def _run_bytes(self, length_bytes: int) -> int:
+        """Return the space in runs of free pages that are longer than *length_bytes*."""
+        now_s = clock.monotonic()
+        if now_s >= self._runs_due_s:
+            self._run_pages = self._environment.free_run_pages(run_pages_max)
+            interval_s = min(self._disk_bytes / run_disk_bytes_per_s, run_interval_s_max)
+            self._runs_due_s = now_s + interval_s
+            self._claimed_bytes = 0
+        first_class = (length_bytes // page_bytes).bit_length()
+        return max(sum(self._run_pages[first_class:]) * page_bytes - self._claimed_bytes, 0)
 
     def take(self, cost_bytes: int) -> None:
         """Subtract *cost_bytes*, which a proposal takes."""
         self.free_bytes -= cost_bytes
         self.spare_bytes -= cost_bytes
+        self._claimed_bytes += max(cost_bytes, 0)
 
     @contextmanager
     def setting_aside(self, byte_count: int) -> Iterator[None]:

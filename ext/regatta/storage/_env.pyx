@@ -10,12 +10,13 @@ cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.object cimport PyObject
 from libc.errno cimport EDQUOT, EINVAL, EIO, ENOMEM, ENOSPC, errno
-from libc.string cimport memcpy
+from libc.string cimport memcpy, memset
 from posix.unistd cimport fdatasync, pread
 
 from regatta.base.measure._histogram cimport Histogram, now_ns
 from regatta.base.wire._buffer cimport buffer_free
 from regatta.storage._damage cimport Damage
+from regatta.storage._free_list cimport RUN_CLASS_COUNT, count_free_pages, count_free_runs
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
 from regatta.storage._page cimport PageHead
@@ -668,6 +669,24 @@ cdef class Environment:
         self._check(code)
         return total
 
+    def free_run_pages(self, size_t count_max):
+        """Return, at index n, the free pages in contiguous runs of 2**n to 2**(n + 1) - 1 pages.
+
+        Considers up to *count_max* of the pages that `free_page_count` counts. The list is empty
+        if the free pages cannot be read.
+        """
+        cdef MDB_txn *txn = NULL
+        cdef MDB_envinfo info
+        cdef size_t[RUN_CLASS_COUNT] totals
+        cdef size_t pinned = mdb_txn_id(self.pin) if self.pin != NULL else <size_t>-1
+        if mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn) != 0:
+            return []
+        mdb_env_info(self.env, &info)
+        memset(totals, 0, sizeof(totals))
+        cdef int code = count_free_runs(txn, pinned, count_max, info.me_last_pgno + 1, totals)
+        mdb_txn_abort(txn)
+        return list(totals) if code == 0 else []
+
     def disk_bytes(self):
         """Return (bytes by which the file can still grow, size of its file system)."""
         cdef int descriptor
@@ -702,28 +721,6 @@ cdef class Environment:
         return EnvironmentState(stat.ms_psize, info.me_last_pgno + 1, free_pages, info.me_mapsize,
                                 stat.ms_entries, stat.ms_depth, readers,
                                 info.me_numreaders)
-
-
-cdef int count_free_pages(MDB_txn *txn, size_t before, size_t *total) noexcept nogil:
-    """Add to *total* the pages freed by transactions older than *before*."""
-    cdef MDB_cursor *cursor = NULL
-    cdef MDB_val key, value
-    cdef size_t transaction, count
-    # Database 0 is LMDB's free list: transaction id -> count, then page numbers.
-    cdef int code = mdb_cursor_open(txn, 0, &cursor)
-    if code != 0:
-        return code
-    code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)
-    while code == 0:
-        if key.mv_size == sizeof(transaction) and value.mv_size >= sizeof(count):
-            memcpy(&transaction, key.mv_data, sizeof(transaction))
-            if transaction >= before:
-                break
-            memcpy(&count, value.mv_data, sizeof(count))
-            total[0] += count
-        code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)
-    mdb_cursor_close(cursor)
-    return 0 if code == MDB_NOTFOUND else code
 
 
 class EnvironmentState(NamedTuple):
