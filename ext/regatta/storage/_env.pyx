@@ -16,7 +16,9 @@ from posix.unistd cimport fdatasync, pread
 from regatta.base.measure._histogram cimport Histogram, now_ns
 from regatta.base.wire._buffer cimport buffer_free
 from regatta.storage._damage cimport Damage
-from regatta.storage._free_list cimport RUN_CLASS_COUNT, count_free_pages, count_free_runs
+from regatta.storage._free_list cimport (
+    RUN_CLASS_COUNT, count_free_pages, count_free_runs, next_free_record,
+)
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
 from regatta.storage._page cimport PageHead
@@ -564,17 +566,15 @@ cdef class Environment:
         """Return the numbers of all free pages from *least* on."""
         cdef MDB_txn *txn = NULL
         cdef MDB_cursor *cursor = NULL
-        cdef MDB_val key, value
-        cdef size_t i, page, count
+        cdef const char *pages = NULL
+        cdef size_t i, page, count = 0
         found = set()
         self._check(mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn))
         try:
-            # Database 0 is LMDB's free list: transaction id -> count, then page numbers.
-            self._check(mdb_cursor_open(txn, 0, &cursor))
-            while mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0:
-                memcpy(&count, value.mv_data, sizeof(size_t))
-                for i in range(1, min(count + 1, value.mv_size // sizeof(size_t))):
-                    memcpy(&page, <char *>value.mv_data + i * sizeof(size_t), sizeof(size_t))
+            self._check(mdb_cursor_open(txn, 0, &cursor))   # LMDB's free list
+            while next_free_record(cursor, <size_t>-1, &pages, &count) == 0:
+                for i in range(count):
+                    memcpy(&page, pages + i * sizeof(size_t), sizeof(size_t))
                     if page >= least:
                         found.add(page)
             mdb_cursor_close(cursor)
