@@ -185,6 +185,8 @@ def test_log_sweep_compacts_in_batches(tmp_path: Path, monkeypatch: pytest.Monke
         groups = await make_tables(engine)
         driver = engine._driver
         await asyncio.gather(*[propose(engine, group, put(b"key")) for group in groups])
+        # A write that is applied ahead is acknowledged before Raft counts it as applied.
+        await wait_until_async(lambda: all(group.applied == group.done for group in groups))
         sweeps = Slices(monkeypatch, driver_class._sweep, Compactor.compact)
         monkeypatch.setattr(DiskReserve, "reserve", lambda *sizes, adds_data=True: False)
         driver.admission.disk_reserve.log.short = True
