@@ -7,6 +7,7 @@ to the data file, and the log is applied from there.
 """
 
 import errno
+import fcntl
 import logging
 import os
 import struct
@@ -42,6 +43,8 @@ earlier_file_bytes = 2 * block_bytes
 # transaction, and its CRC-32.
 note_offset = meta_bytes
 note = struct.Struct("<QI")
+# The struct flock of an exclusive lock on the byte that each user of an environment locks.
+first_byte_lock = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 1, 0)
 remedy = (
     "restore both directories of the node from the same backup; without a backup, start an empty "
     "node with new directories"
@@ -120,8 +123,7 @@ class CheckpointFile:
             with open(self._directory / "data.mdb", "r+b", buffering=0, opener=open_own) as file:
                 check_note(newest, before, file.fileno())
                 restore_meta(newest, file.fileno())
-            # The lock file refers to newer transactions.
-            (self._directory / "lock.mdb").unlink(missing_ok=True)
+            detach_lock_file(self._directory / "lock.mdb")
         except OSError as error:
             raise self._refusal(error) from None
         except ValueError as error:
@@ -228,6 +230,18 @@ def restore(directory: Path) -> None:
         file.restore()
     finally:
         file.close()
+
+
+def detach_lock_file(path: Path) -> None:
+    """Remove LMDB's lock file, which refers to newer transactions, if a process still uses it.
+
+    Otherwise LMDB resets the file itself. It is kept because a full disk may not fit a new one.
+    """
+    try:
+        with open(path, "r+b", opener=open_own) as file:
+            fcntl.fcntl(file, fcntl.F_OFD_SETLK, first_byte_lock)
+    except OSError:
+        path.unlink(missing_ok=True)
 
 
 def missing_checkpoint(directory: str) -> StartError:

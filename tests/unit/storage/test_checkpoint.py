@@ -4,6 +4,7 @@ import os
 import shutil
 import struct
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -47,6 +48,17 @@ def test_startup_recovers_exactly_the_newest_checkpoint(path: Path, tmp_path: Pa
             copies.append(tmp_path / f"copy-{number}")
             shutil.copytree(path, copies[-1])
     assert [pairs_in(copy) for copy in copies] == [{b"key": b"%d" % i} for i in range(5)]
+
+
+def test_lock_file_is_only_replaced_if_it_is_still_in_use(path: Path, tmp_path: Path) -> None:
+    with running(StateMachine, path) as machine:
+        Applier(machine).apply(put(b"key"))
+    (kept := tmp_path / "kept").hardlink_to(path / "lock.mdb")
+    assert pairs_in(path) == {b"key": b"value"}
+    assert kept.samefile(path / "lock.mdb")
+    with closing(Environment(path, read_only=True)):
+        assert pairs_in(path) == {b"key": b"value"}
+    assert not kept.samefile(path / "lock.mdb")
 
 
 def test_checkpoint_pages_are_not_reused_before_next_checkpoint(path: Path, tmp_path: Path) -> None:
