@@ -58,6 +58,9 @@ class RaftLog(BatchWriter):
     def durable(self) -> DurableCount:
         """The number of items in the journal, which the data thread must not get ahead of."""
     @property
+    def entry_bytes_max(self) -> int:
+        """The size of the largest entry that the journal can hold."""
+    @property
     def has_discarded_entries(self) -> bool:
         """Whether the environment may still have entries that a leader has replaced.
 

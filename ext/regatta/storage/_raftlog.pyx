@@ -339,6 +339,15 @@ cdef class RaftLog(BatchWriter):
         return load_acquire(&self.durable.count)
 
     @property
+    def entry_bytes_max(self):
+        """The size of the largest entry that the journal can hold."""
+        return self._entry_bytes_max()
+
+    cdef inline size_t _entry_bytes_max(self) noexcept:
+        # Three quarters of the journal. `take_in` writes an entry with up to an eighth before it.
+        return 3 * self.journal.batch_bytes_max
+
+    @property
     def has_discarded_entries(self):
         """Whether the environment may still have entries that a leader has replaced."""
         return load_acquire(&self.done) < load_acquire(&self.discarding_ticket)
@@ -742,10 +751,8 @@ cdef class GroupLog(Backing):
 
     cpdef void append(self, list entries) except *:
         cdef Entry entry
-        # Three quarters of the journal. `take_in` writes an entry with up to an eighth before it.
-        cdef size_t entry_bytes_max = 3 * self.log.journal.batch_bytes_max
         for entry in entries:
-            if len(entry.data) > entry_bytes_max:
+            if len(entry.data) > self.log._entry_bytes_max():
                 raise ValueError(f"entry {entry.index} is too large: {len(entry.data)} bytes")
             self.log.enqueue(ITEM_ENTRY, <uint32_t>entry.kind, self.group, entry.index, entry.term,
                              <const uint8_t *><char *>entry.data, <size_t>len(entry.data))

@@ -37,6 +37,15 @@ def no_space_for_copy(missing_bytes: int, disk: str = "the disk") -> ResourceExh
     )
 
 
+def too_large_for_journal(command_bytes: int, bytes_max: int) -> ResourceExhausted:
+    """Return the error for a write that the small journal of a small disk cannot hold."""
+    return ResourceExhausted(
+        f"the write has {command_bytes:,} bytes, but the journal of this node's small log disk "
+        f"holds at most {bytes_max:,}: split the write",
+        reason=Reason.REQUEST_TOO_LARGE,
+    )
+
+
 class WriteAdmission:
     """Accepts writes while there is space for them, and logs when space runs out."""
 

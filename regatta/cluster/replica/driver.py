@@ -21,7 +21,7 @@ from regatta.base.errors import (
 from regatta.base.waiting import poll_until
 from regatta.base.wire._stamps import stamp
 from regatta.cluster.replica._cluster_clock import ClusterClock
-from regatta.cluster.replica.admission import WriteAdmission
+from regatta.cluster.replica.admission import WriteAdmission, too_large_for_journal
 from regatta.cluster.replica.batch_wait import BatchWait, responses_min
 from regatta.cluster.replica.cluster_config import ClusterConfig
 from regatta.cluster.replica.cluster_time import ClusterTime
@@ -581,6 +581,8 @@ class Driver:
                 outcome=Outcome.NOT_APPLIED,
             )
         command += stamp(self.clock.stamp_ms(), author)
+        if len(command) > (bytes_max := self.storage.log.entry_bytes_max):
+            raise too_large_for_journal(len(command), bytes_max)
         try:
             if is_own:
                 self.admission.take_own(replica.backlog, len(command))

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from regatta.base import limits
-from regatta.base.errors import Internal, StartError, Unavailable
+from regatta.base.errors import Internal, ResourceExhausted, StartError, Unavailable
 from regatta.cluster.replica.driver import FutureRead
 from regatta.cluster.replica.retention import LogBounds
 from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, RequestOp, Txn
@@ -358,6 +358,20 @@ def test_no_log_sweep_starts_while_previous_is_pending(
             swept = len(waiting)
             driver._make_space()
             assert len(waiting) == swept > 0
+
+    asyncio.run(run())
+
+
+def test_write_that_exceeds_the_journal_is_rejected(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "journal_bytes", 8 * limits.MIB)
+    value = bytes(2 * limits.MIB)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            pairs = [KeyValue(key=b"%d" % number, value=value) for number in range(3)]
+            with pytest.raises(ResourceExhausted, match="split the write"):
+                await write(engine, Command(type=Command.PUT_BATCH, batch=pairs))
+            assert await write(engine, Command(type=Command.PUT_BATCH, batch=pairs[:2]))
 
     asyncio.run(run())
 
