@@ -49,7 +49,7 @@ PY_LMDB_PATCHES = [
 ]
 LMDB_PATCHES = [ROOT / f"ext/regatta/storage/lmdb-{name}.patch"
                 for name in ("damage", "leaves", "seals", "freelist", "spares", "ready", "abandon",
-                             "uncached", "fill", "writes")]  # fmt: skip
+                             "uncached", "fill", "writes", "space")]  # fmt: skip
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/base/http2/nghttp2-{name}.patch"
                    for name in ("latest", "repeated", "authority")]  # fmt: skip
 ZSTD_PATCHES = [ROOT / "ext/regatta/storage/zstd-streams.patch"]

@@ -58,11 +58,12 @@ class Environment:
 
         Pages that the newest checkpoint needs are not counted.
         """
-    def free_run_pages(self, count_max: int) -> list[int]:
-        """Return, at index n, the free pages in contiguous runs of 2**n to 2**(n + 1) - 1 pages.
+    def hole_bytes(self) -> int:
+        """Return the size of the free pages that take no disk space, since they were released."""
+    def release_free_pages(self, byte_count: int) -> int:
+        """Return about *byte_count* bytes of free pages to the file system; return the amount.
 
-        Considers up to *count_max* of the pages that `free_page_count` counts. The list is empty
-        if the free pages cannot be read.
+        Writers wait meanwhile. Pages that a reader or the newest checkpoint needs are kept.
         """
     def disk_bytes(self) -> tuple[int, int]:
         """Return (bytes by which the file can still grow, size of its file system)."""

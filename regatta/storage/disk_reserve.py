@@ -5,12 +5,12 @@ free pages inside the file. Measuring it takes two system calls. The free pages 
 when the disk is nearly full.
 
 A large value needs contiguous pages, and extends the file if LMDB finds none, so it must fit into
-the file system. If large values used that up beside scattered free pages, no delete would make
-space for them again. So below a floor, only the free pages in long enough runs count for them.
+the file system. If that has less than the reserve free, free pages are therefore released to it.
 """
 
 import mmap
-from collections.abc import Iterator
+import shutil
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from regatta.base import clock, limits
@@ -25,24 +25,19 @@ page_bytes = mmap.PAGESIZE  # LMDB uses the same page size
 command_pages = 2
 # A larger proposal needs contiguous pages, which the free ones inside the file may not be.
 one_page_bytes_max = page_bytes // 2
-write_floor_share = 0.25  # of the reserve, which large proposals leave free on the file system
-# Counting the runs of free pages reads each page number, so it is done less often on a larger disk.
-run_pages_max = 4 << 20
-run_disk_bytes_per_s, run_interval_s_max = 64 << 30, 1.0
+kept_share = 0.25  # of the reserve stays in the file as free pages, if there are that many
+release_margin_share = 0.25  # of the reserve is released in addition, so that it happens less often
+release_step_bytes = 4 * limits.MIB  # writers wait for one step
 
 
 class FreeSpace:
     """The disk space that is left for one environment."""
 
     __slots__ = (
-        "_claimed_bytes",
-        "_disk_bytes",
         "_environment",
         "_lent_share",
-        "_reserve_bytes",
-        "_run_pages",
-        "_runs_due_s",
         "free_bytes",
+        "has_surplus",
         "is_tight",
         "lent_bytes",
         "set_aside_bytes",
@@ -59,10 +54,7 @@ class FreeSpace:
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
         self.is_tight = False  # so little space is left that free pages are counted
         self.short = False  # this environment caused the last rejection
-        self._disk_bytes = self._reserve_bytes = 0  # as last measured
-        self._run_pages: list[int] = []  # see Environment.free_run_pages
-        self._runs_due_s = float("-inf")  # when they may be counted again
-        self._claimed_bytes = 0  # by proposals since the runs were counted
+        self.has_surplus = False  # it is tight, and has free pages to release
 
     @property
     def path(self) -> str:
@@ -71,47 +63,27 @@ class FreeSpace:
 
     def measure(self, promised_bytes: int) -> None:
         """Measure the space; earlier proposals may still take *promised_bytes* of it."""
-        disk_free_bytes, self._disk_bytes = self._environment.disk_bytes()
-        self._reserve_bytes = min(
-            limits.disk_reserve_bytes_max, int(self._disk_bytes * limits.disk_reserve_share)
-        )
+        disk_free_bytes, disk_bytes = self._environment.disk_bytes()
+        reserve_bytes = reserve_of(disk_bytes)
         self.free_bytes = disk_free_bytes - promised_bytes - self.set_aside_bytes
-        self.spare_bytes = self.free_bytes - self._reserve_bytes
-        self.lent_bytes = int(self._reserve_bytes * self._lent_share)
+        self.spare_bytes = self.free_bytes - reserve_bytes
+        self.lent_bytes = int(reserve_bytes * self._lent_share)
         self.is_tight = self.spare_bytes < plenty_bytes
-        if self.is_tight:
-            self.spare_bytes += self._environment.free_page_count() * page_bytes
+        page_space_bytes = reusable_bytes(self._environment) if self.is_tight else 0
+        self.spare_bytes += page_space_bytes
+        self.has_surplus = page_space_bytes > reserve_bytes * kept_share
 
     def has_space(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         """Return whether there is space for *cost_bytes* more."""
         needed_bytes = cost_bytes if adds_data else cost_bytes - self.lent_bytes
-        if self.spare_bytes < needed_bytes:
-            return False
-        if not is_indivisible:
-            return True
-        if self.free_bytes < cost_bytes:
-            return False
-        floor_bytes = int(self._reserve_bytes * write_floor_share)
-        missing_bytes = needed_bytes + floor_bytes - self.free_bytes
-        # The cost is that of both environments.
-        return missing_bytes <= 0 or self._run_bytes(cost_bytes // 2) >= missing_bytes
-
-    def _run_bytes(self, length_bytes: int) -> int:
-        """Return the space in runs of free pages that are longer than *length_bytes*."""
-        now_s = clock.monotonic()
-        if now_s >= self._runs_due_s:
-            self._run_pages = self._environment.free_run_pages(run_pages_max)
-            interval_s = min(self._disk_bytes / run_disk_bytes_per_s, run_interval_s_max)
-            self._runs_due_s = now_s + interval_s
-            self._claimed_bytes = 0
-        first_class = (length_bytes // page_bytes).bit_length()
-        return max(sum(self._run_pages[first_class:]) * page_bytes - self._claimed_bytes, 0)
+        return self.spare_bytes >= needed_bytes and (
+            not is_indivisible or self.free_bytes >= cost_bytes
+        )
 
     def take(self, cost_bytes: int) -> None:
         """Subtract *cost_bytes*, which a proposal takes."""
         self.free_bytes -= cost_bytes
         self.spare_bytes -= cost_bytes
-        self._claimed_bytes += max(cost_bytes, 0)
 
     @contextmanager
     def setting_aside(self, byte_count: int) -> Iterator[None]:
@@ -128,7 +100,11 @@ class FreeSpace:
 class DiskReserve:
     """Decides for each proposal whether both environments have space for it."""
 
-    def __init__(self, log: Environment, data: Environment) -> None:
+    def __init__(
+        self, log: Environment, data: Environment, request_space: Callable[[int], None]
+    ) -> None:
+        """*request_space* has `restore_reserve` called for both environments, with its argument."""
+        self._request_space = request_space
         # Delete entries take space in the log until it is compacted. The log may use only half of
         # its reserve, so that the data environment still has the pages it needs to apply them.
         self.log = FreeSpace(log, lent_share=0.5)
@@ -163,29 +139,42 @@ class DiskReserve:
         if fits:
             self.log.take(cost_bytes)
             self.data.take(cost_bytes)
+        else:
+            self._note_shortage(cost_bytes + cost_of(waiting_bytes, waiting_count))
         return fits
 
     def would_fit(self, command_bytes: int) -> bool:
         """Return whether there is space for a large proposal that adds data, without taking it."""
         cost_bytes, spaces = cost_of(command_bytes), (self.log, self.data)
-        return all(
+        fits = all(
             space.has_space(cost_bytes, is_indivisible=True, adds_data=True) for space in spaces
         )
+        if not fits:
+            self._note_shortage(cost_bytes)
+        return fits
+
+    def _note_shortage(self, cost_bytes: int) -> None:
+        """Request space for a rejected proposal from the free pages of either environment."""
+        if self.log.has_surplus or self.data.has_surplus:
+            self._request_space(cost_bytes + self.data.set_aside_bytes)
 
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.
 
         Call this regularly; the arguments are those of `reserve`.
         """
-        now_s = clock.monotonic()
-        is_urgent = is_urgent or self.is_tight
-        if now_s - self._measured_s < (tight_interval_s if is_urgent else measure_interval_s):
+        interval_s = tight_interval_s if is_urgent or self.is_tight else measure_interval_s
+        if clock.monotonic() - self._measured_s < interval_s:
             return False
-        self._measured_s = now_s
+        self.measure_now(waiting_bytes, waiting_count)
+        return True
+
+    def measure_now(self, waiting_bytes: int, waiting_count: int) -> None:
+        """Measure the space; the arguments are those of `reserve`."""
+        self._measured_s = clock.monotonic()
         promised_bytes = cost_of(waiting_bytes, waiting_count)
         self.log.measure(promised_bytes)
         self.data.measure(promised_bytes)
-        return True
 
     def _fits(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         for space in (self.log, self.data):
@@ -193,6 +182,36 @@ class DiskReserve:
                 cost_bytes, is_indivisible=is_indivisible, adds_data=adds_data
             )
         return not (self.log.short or self.data.short)
+
+
+def restore_reserve(environment: Environment, extra_bytes: int) -> None:
+    """Release free pages until the file system has the reserve and *extra_bytes* free.
+
+    Some free pages stay in the file for deletes, where other programs cannot take them.
+    """
+    usage = shutil.disk_usage(environment.path)
+    reserve_bytes = reserve_of(usage.total)
+    missing_bytes = reserve_bytes + extra_bytes - usage.free
+    if missing_bytes <= 0:
+        return
+    left_bytes = min(
+        missing_bytes + int(reserve_bytes * release_margin_share),
+        reusable_bytes(environment) - int(reserve_bytes * kept_share),
+    )
+    while left_bytes > 0 and (
+        released_bytes := environment.release_free_pages(min(left_bytes, release_step_bytes))
+    ):
+        left_bytes -= released_bytes
+
+
+def reserve_of(disk_bytes: int) -> int:
+    """Return the reserve on a file system of *disk_bytes*."""
+    return min(limits.disk_reserve_bytes_max, int(disk_bytes * limits.disk_reserve_share))
+
+
+def reusable_bytes(environment: Environment) -> int:
+    """Return the disk space that the free pages of *environment* take."""
+    return max(environment.free_page_count() * page_bytes - environment.hole_bytes(), 0)
 
 
 def cost_of(command_bytes: int, command_count: int = 1) -> int:

@@ -44,6 +44,9 @@ cdef class Environment:
     # Disk space to reserve after the last page of the file, and the offset up to which it is
     # reserved.
     cdef int64_t reserve_ahead_bytes, reserved_end
+    # An upper bound for the size of the file's holes, and the page at which the next one is punched.
+    cdef int64_t hole_bytes_max
+    cdef size_t next_hole_page
     cdef object checkpoints     # a CheckpointFile, or None if each commit is synced
     cdef MDB_txn *pin           # read transaction that protects the newest checkpoint's pages
     cdef MDB_txn *doubtful_pin  # like pin, for a checkpoint whose sync has failed
@@ -62,6 +65,12 @@ cdef class Environment:
     cdef void _write_out(self) noexcept nogil
     cdef void _reserve_space(self) noexcept nogil
     cdef int64_t _file_bytes(self) noexcept nogil
+    cdef int64_t _release(self, int64_t byte_count, bint includes_end) noexcept nogil
+
+    # Release free pages if a write has failed with *code* for lack of space, and return whether to
+    # retry it at once. Each call releases twice as much, until no page is left. *step_bytes* holds
+    # that state, and starts as `reserve_ahead_bytes`. The caller has no write transaction.
+    cdef bint make_space(self, int code, int64_t *step_bytes) noexcept nogil
 
     # The approximate number of bytes that the next checkpoint has to write. For any thread.
     cdef size_t fresh_bytes(self) noexcept nogil

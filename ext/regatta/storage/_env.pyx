@@ -10,14 +10,15 @@ cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.object cimport PyObject
 from libc.errno cimport EDQUOT, EINVAL, EIO, ENOMEM, ENOSPC, errno
-from libc.string cimport memcpy, memset
-from posix.unistd cimport fdatasync, pread
+from libc.string cimport memcpy
+from posix.unistd cimport fdatasync, ftruncate, pread
 
 from regatta.base.measure._histogram cimport Histogram, now_ns
 from regatta.base.wire._buffer cimport buffer_free
 from regatta.storage._damage cimport Damage
-from regatta.storage._free_list cimport (
-    RUN_CLASS_COUNT, count_free_pages, count_free_runs, next_free_record,
+from regatta.storage._free_list cimport count_free_pages, next_free_record
+from regatta.storage._holes cimport (
+    FALLOC_FL_KEEP_SIZE, allocated_bytes, fallocate, file_size, measure_holes, punch_free_pages,
 )
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
@@ -43,9 +44,7 @@ cdef extern from "<fcntl.h>" nogil:
         SYNC_FILE_RANGE_WAIT_BEFORE
         SYNC_FILE_RANGE_WRITE
         SYNC_FILE_RANGE_WAIT_AFTER
-        FALLOC_FL_KEEP_SIZE
     int sync_file_range(int fd, int64_t offset, int64_t size, unsigned int flags)
-    int fallocate(int fd, int mode, int64_t offset, int64_t size)
 
 cdef extern from "<sys/statvfs.h>" nogil:
     ctypedef struct statvfs_result "struct statvfs":
@@ -202,7 +201,11 @@ cdef class Environment:
             if checkpointed:
                 self.reserve_ahead_bytes = min(limits.file_reserve_ahead_bytes,
                                                self.disk_bytes()[1] // 32)
+                self.hole_bytes_max = measure_holes(self.descriptor, self._file_bytes())
                 self._begin_at_checkpoint()
+                # The commits of a startup are not retried, and may reuse pages that are holes.
+                if self.hole_bytes_max and self.disk_bytes()[0] < self.reserve_ahead_bytes:
+                    self._release(self.reserve_ahead_bytes, True)
         except BaseException:
             self.close()
             raise
@@ -265,9 +268,12 @@ cdef class Environment:
         cdef uint8_t[META_BYTES] meta
         cdef int code
         cdef int descriptor = self.checkpoints.descriptor
+        cdef int64_t step_bytes = self.reserve_ahead_bytes
         raise_unless_done(stats.failure)
         with nogil:
             code = self._pin(&pinned, meta)
+            while self.make_space(code, &step_bytes):
+                code = self._pin(&pinned, meta)
             if code == 0:
                 self._write_out()
                 code = mdb_env_sync(self.env, 1)
@@ -411,6 +417,41 @@ cdef class Environment:
         mdb_env_info(self.env, &info)
         mdb_env_stat(self.env, &stat)
         return <int64_t>((info.me_last_pgno + 1) * stat.ms_psize)
+
+    cdef bint make_space(self, int code, int64_t *step_bytes) noexcept nogil:
+        cdef int64_t wanted_bytes = step_bytes[0]
+        if wanted_bytes == 0 or (code != ENOSPC and code != EDQUOT):
+            return False
+        cdef int64_t released_bytes = self._release(wanted_bytes, True)
+        step_bytes[0] = 2 * wanted_bytes if released_bytes >= wanted_bytes else 0
+        return released_bytes > 0
+
+    def release_free_pages(self, int64_t byte_count):
+        """Return about *byte_count* bytes of free pages to the file system; return the amount.
+
+        Writers wait meanwhile. Pages that a reader or the newest checkpoint needs are kept.
+        """
+        cdef int64_t released_bytes
+        with nogil:
+            released_bytes = self._release(byte_count, False)
+        return released_bytes
+
+    cdef int64_t _release(self, int64_t byte_count, bint includes_end) noexcept nogil:
+        """Release free pages; with *includes_end*, also the space past the end if they are too few."""
+        cdef MDB_txn *writer = NULL
+        if txn_begin(self.env, NULL, 0, &writer) != 0:
+            return 0
+        cdef int64_t before_bytes = allocated_bytes(self.descriptor)
+        cdef int64_t punched_bytes = punch_free_pages(writer, self.descriptor, &self.next_hole_page,
+                                                      byte_count)
+        self.hole_bytes_max += punched_bytes
+        # LMDB fills holes before it extends the file, so the space past the end may be out of reach.
+        if includes_end and punched_bytes < byte_count and self.hole_bytes_max:
+            if ftruncate(self.descriptor, min(file_size(self.descriptor), self._file_bytes())) == 0:
+                self.reserved_end = 0
+        cdef int64_t released_bytes = before_bytes - allocated_bytes(self.descriptor)
+        mdb_txn_abort(writer)
+        return max(released_bytes, 0)
 
     def _note_file(self):
         cdef int descriptor
@@ -597,8 +638,7 @@ cdef class Environment:
             offset += chunk
 
     cdef bint may_retry(self, int code) noexcept nogil:
-        # LMDB reports a short write on a full disk as EIO, and a failed write of the meta page as
-        # well. After the latter, the next attempt fails with MDB_PANIC.
+        # After a failed write of the meta page, the next attempt fails with MDB_PANIC.
         if stats.failure != 0:
             return False
         return code == ENOSPC or code == EDQUOT or code == EIO or code == MDB_MAP_FULL
@@ -669,23 +709,13 @@ cdef class Environment:
         self._check(code)
         return total
 
-    def free_run_pages(self, size_t count_max):
-        """Return, at index n, the free pages in contiguous runs of 2**n to 2**(n + 1) - 1 pages.
-
-        Considers up to *count_max* of the pages that `free_page_count` counts. The list is empty
-        if the free pages cannot be read.
-        """
-        cdef MDB_txn *txn = NULL
-        cdef MDB_envinfo info
-        cdef size_t[RUN_CLASS_COUNT] totals
-        cdef size_t pinned = mdb_txn_id(self.pin) if self.pin != NULL else <size_t>-1
-        if mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn) != 0:
-            return []
-        mdb_env_info(self.env, &info)
-        memset(totals, 0, sizeof(totals))
-        cdef int code = count_free_runs(txn, pinned, count_max, info.me_last_pgno + 1, totals)
-        mdb_txn_abort(txn)
-        return list(totals) if code == 0 else []
+    def hole_bytes(self):
+        """Return the size of the free pages that take no disk space, since they were released."""
+        if self.hole_bytes_max == 0:
+            return 0
+        # The bound matters on a file system that compresses, where any file takes less than its size.
+        cdef int64_t end = max(self._file_bytes(), self.reserved_end)
+        return min(max(end - allocated_bytes(self.descriptor), 0), self.hole_bytes_max)
 
     def disk_bytes(self):
         """Return (bytes by which the file can still grow, size of its file system)."""

@@ -224,12 +224,16 @@ cdef class BatchWriter:
         cdef size_t limit = 0       # how many items to write again; 0 picks a new batch
         cdef size_t tried
         cdef int64_t begun_ns = now_ns()    # includes failed attempts, but no waits
+        cdef int64_t release_bytes = self.environment.reserve_ahead_bytes
         while True:
             code = self._try_batch(limit, &tried)
             if code == 0:
                 break
             self.after_abort()
             verdict = self._verdict(code)
+            if verdict == VERDICT_WAIT and self.environment.make_space(code, &release_bytes):
+                limit = limit or self.picked_count
+                continue
             if verdict == VERDICT_FINAL or (verdict == VERDICT_WAIT and self.closed):
                 return code
             if verdict == VERDICT_UNDO:
@@ -244,7 +248,7 @@ cdef class BatchWriter:
                 store_release_int(&self.stalled_code, code)
                 self._wake()
                 usleep(RETRY_WAIT_US)
-                begun_ns = now_ns()
+                begun_ns, release_bytes = now_ns(), self.environment.reserve_ahead_bytes
         code = self.after_commit() if self.environment.is_in_place() else FILE_GONE
         if code != 0:
             return code

@@ -104,7 +104,7 @@ class WriteAdmission:
 
     def data_spare_bytes(self) -> int:
         """Measure the data's space above its reserve, which may be negative."""
-        self.disk_reserve.measure(self._backlog.bytes, self._backlog.count, is_urgent=True)
+        self.disk_reserve.measure_now(self._backlog.bytes, self._backlog.count)
         return self.disk_reserve.data.spare_bytes
 
     def check_space(self) -> None:

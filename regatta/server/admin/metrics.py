@@ -299,7 +299,8 @@ def store_metrics(engine: Engine) -> Iterator[Metric]:
         for suffix, (text, value) in gauges.items():
             store.gauge(suffix, text, name, value)
         with suppress(OSError):  # the other metrics are needed most when a disk has failed
-            reusable_bytes = state.free_page_count * state.page_bytes
+            hole_bytes = writer.environment.hole_bytes()
+            reusable_bytes = max(state.free_page_count * state.page_bytes - hole_bytes, 0)
             disks.add(name, *writer.environment.disk_bytes(), reusable_bytes, state.map_bytes)
     yield from store.families.values()
     yield from disks.families.values()

@@ -9,6 +9,7 @@ from pathlib import Path
 import grpc
 import pytest
 
+import regatta_client
 from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest
 from testing.daemon import KV, Certificate, Daemon
 from testing.prerequisites import can_trace
@@ -170,6 +171,12 @@ class Client:
             assert key in self.unsure or found.get(key) == value, key
         assert found.keys() <= self.acknowledged.keys() | self.unsure
         return f"all {len(self.acknowledged)} acknowledged keys are present"
+
+
+def connect(daemon: Daemon) -> regatta_client.Client:
+    """Return a Python client of *daemon*."""
+    ca = daemon.certificate.certificate_path
+    return regatta_client.Client(f"localhost:{daemon.port}", ca=ca, timeout_s=TIMEOUT_S)
 
 
 def outcome_of(call: Callable[[], object]) -> str:

@@ -7,18 +7,13 @@ from functools import partial
 import pytest
 
 from regatta.base.limits import MIB
-from regatta_client import Client, ResourceExhausted
+from regatta_client import ResourceExhausted
 from testing.nodes import make_nodes, running
-from testing.waiting import TIMEOUT_S, wait_until
-from tests.faults.disk.faults import free_bytes, leave_free
+from testing.waiting import wait_until
+from tests.faults.disk.faults import connect, free_bytes, leave_free
 
 pytestmark = pytest.mark.long
 KEY_COUNT = 20_000
-
-
-def connect(daemon):
-    ca = daemon.certificate.certificate_path
-    return Client(f"localhost:{daemon.port}", ca=ca, timeout_s=TIMEOUT_S)
 
 
 def load(table):

@@ -13,7 +13,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.pb.mvcc_pb2 import RequestOp
-from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
+from regatta.pb.regatta_pb2 import PutRequest, TxnRequest
 from testing.daemon import KV
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.faults.disk.faults import (
@@ -81,8 +81,7 @@ def put_until_taken(client: Client, key: bytes, value: bytes) -> int:
 def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
     daemon: DiskDaemon, mount: Mount, report: Report, writer_count: int
 ) -> None:
-    # A quarter of the reserve must hold what deletes write between checkpoints, and the last put.
-    tmpfs(mount, daemon.disk, 192)
+    tmpfs(mount, daemon.disk, 48)
     daemon.start()
     client = Client(daemon)
     refusals = asyncio.run(write_until_refused(client, writer_count))
@@ -104,44 +103,12 @@ def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
     assert client.get(b"again") == bytes(150_000)
     report(
         Outcome(
-            f"disk full (tmpfs of 192 MiB), {writer_count} writers, {before} writes",
+            f"disk full (tmpfs of 48 MiB), {writer_count} writers, {before} writes",
             f"{reported}; reads OK; {len(large)} deletes OK; then a put OK",
             said,
             f"after kill -9: {there}",
         )
     )
-
-
-def test_large_puts_do_not_fill_the_disk_beside_scattered_free_pages(
-    daemon: DiskDaemon, mount: Mount
-) -> None:
-    def delete_range(key: bytes, range_end: bytes) -> None:
-        request = DeleteRangeRequest(table=TABLE, key=key, range_end=range_end)
-        client.calls().delete_range(request, timeout=TIMEOUT_S)
-
-    daemon.log_disk = daemon.directory / "log-disk"
-    tmpfs(mount, daemon.log_disk, 256)
-    tmpfs(mount, daemon.disk, 96)
-    floor_bytes = 96 * MIB * limits.disk_reserve_share / 4
-    daemon.flags = ("--history.retention=off",)
-    daemon.start()
-    client, chance = Client(daemon), random.Random(0)
-    for first in range(0, 16_000, 50):  # each value takes a page, and every second one is deleted
-        keys = [b"%d/%05d" % (number % 2, number) for number in range(first, first + 50)]
-        puts = [RequestOp.Put(key=key, value=chance.randbytes(3000)) for key in keys]
-        operations = [RequestOp(request_put=put) for put in puts]
-        client.calls().txn(TxnRequest(table=TABLE, success=operations), timeout=TIMEOUT_S)
-    delete_range(b"0/", b"1/")
-    number = 0
-    while (outcome := client.put(b"large/%03d" % number, chance.randbytes(200_000))) == OK:
-        number += 1
-    assert outcome.startswith(REFUSED)
-    assert free_bytes(daemon.disk) > 0.9 * floor_bytes
-    assert client.put(b"small", b"value") == OK
-
-    delete_range(b"\0", b"\0")
-    put_until_taken(client, b"again", chance.randbytes(200_000))
-    assert not daemon.has_logged("writes are stalled")
 
 
 def test_largest_values_fit_into_the_journal_of_a_small_disk(

@@ -78,8 +78,13 @@ def test_no_checkpoint_is_written_without_request(tmp_path: Path) -> None:
         assert made_at(path) == before
 
 
+def writer_with(checkpoint, path):
+    """Return a writer whose checkpoints are calls of *checkpoint*."""
+    return SimpleNamespace(checkpoint=checkpoint, environment=SimpleNamespace(path=path))
+
+
 @pytest.mark.long
-def test_costly_checkpoints_are_less_frequent() -> None:
+def test_costly_checkpoints_are_less_frequent(tmp_path: Path) -> None:
     begun_s = []
 
     def checkpoint() -> int:
@@ -89,7 +94,7 @@ def test_costly_checkpoints_are_less_frequent() -> None:
             pass
         return len(begun_s)
 
-    with checkpointing(SimpleNamespace(checkpoint=checkpoint)) as checkpointer:
+    with checkpointing(writer_with(checkpoint, tmp_path)) as checkpointer:
         for count in 1, 2:
             checkpointer.ask()
             wait_until(lambda count=count: checkpointer.durable == count)
@@ -97,11 +102,11 @@ def test_costly_checkpoints_are_less_frequent() -> None:
 
 
 @pytest.mark.parametrize("is_awaited", [False, True])
-def test_checkpoint_that_nobody_waits_for_is_postponed(is_awaited, monkeypatch) -> None:
+def test_checkpoint_that_nobody_waits_for_is_postponed(is_awaited, monkeypatch, tmp_path) -> None:
     monkeypatch.setattr(limits, "checkpoint_interval_s", 0.01)
     monkeypatch.setattr(limits, "checkpoint_lazy_intervals", 100 * TIMEOUT_S)
     monkeypatch.setattr(limits, "checkpoint_costly_s", TIMEOUT_S)
-    with checkpointing(SimpleNamespace(checkpoint=itertools.count(1).__next__)) as checkpointer:
+    with checkpointing(writer_with(itertools.count(1).__next__, tmp_path)) as checkpointer:
         checkpointer.ask()
         wait_until(lambda: checkpointer.durable == 1)
         checkpointer.ask(is_awaited=False)

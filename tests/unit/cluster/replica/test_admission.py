@@ -1,6 +1,5 @@
 """Admission of writes on a disk that has no free space, apart from the pages in LMDB's files."""
 
-from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
@@ -19,16 +18,14 @@ DISK_BYTES, RESERVE_BYTES = 1000 * MIB, 50 * MIB
 def disk(monkeypatch):
     monkeypatch.setattr(disk_reserve, "measure_interval_s", 0)
     monkeypatch.setattr(disk_reserve, "tight_interval_s", 0)
-    monkeypatch.setattr(disk_reserve, "run_interval_s_max", 0)
-    disk = SimpleNamespace(path="disk", free_bytes=0)
+    disk = SimpleNamespace(path="disk", free_bytes=0, requests=[], hole_bytes=lambda: 0)
     disk.disk_bytes = lambda: (disk.free_bytes, DISK_BYTES)
     disk.free_page_count = lambda: (RESERVE_BYTES + 40 * MIB) // page_bytes
-    disk.free_run_pages = lambda _: [0] * 10 + [disk.free_page_count()]
     return disk
 
 
 def test_node_lacks_space_until_the_rejected_write_would_fit(disk):
-    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
     with pytest.raises(ResourceExhausted):
         admission.take(Backlog(), MIB, 0, adds_data=True)
     admission.take(Backlog(), 100, 0, adds_data=True)
@@ -39,25 +36,8 @@ def test_node_lacks_space_until_the_rejected_write_would_fit(disk):
     assert not admission.lacks_space
 
 
-@pytest.mark.parametrize(
-    ("free_mib", "run_class", "accepted_count"),
-    [(50, 0, 18), (12, 0, 0), (12, 8, 0), (12, 9, 3), (1, 9, 0)],
-)
-def test_large_write_needs_long_runs_below_a_quarter_of_the_reserve(
-    disk, free_mib, run_class, accepted_count
-):
-    disk.free_bytes = free_mib * MIB
-    disk.free_run_pages = lambda _: [0] * run_class + [8 * MIB // page_bytes]
-    admission, share = WriteAdmission(Backlog(), DiskReserve(disk, disk)), Backlog()
-    with suppress(ResourceExhausted):
-        while True:
-            admission.take(share, 256 * page_bytes, 0, adds_data=True)
-    assert share.count == accepted_count
-    admission.take(share, 100, 0, adds_data=True)
-
-
 def test_concurrent_copies_share_the_space(disk):
-    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
     with (
         admission.setting_aside(30 * MIB, 30 * MIB),
         pytest.raises(ResourceExhausted, match="at least 21 MiB more"),
@@ -68,3 +48,26 @@ def test_concurrent_copies_share_the_space(disk):
         assert not admission.lacks_space
     with pytest.raises(ResourceExhausted), admission.setting_aside(MIB, 41 * MIB):
         pass
+
+
+def test_rejected_write_requests_the_release_of_free_pages(disk):
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
+    admission.take(Backlog(), 100, 0, adds_data=True)
+    assert not disk.requests
+    with pytest.raises(ResourceExhausted):
+        admission.take(Backlog(), MIB, 0, adds_data=True)
+    assert 2 * MIB < max(disk.requests) < 3 * MIB
+
+    disk.requests.clear()
+    disk.hole_bytes = lambda: RESERVE_BYTES + 30 * MIB
+    with pytest.raises(ResourceExhausted):
+        admission.take(Backlog(), 100, 0, adds_data=True)
+    assert not disk.requests
+
+
+def test_copy_sees_space_that_was_just_freed(disk, monkeypatch):
+    monkeypatch.setattr(disk_reserve, "tight_interval_s", 60)
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
+    assert admission.data_spare_bytes() == 40 * MIB
+    disk.free_bytes = 10 * MIB
+    assert admission.data_spare_bytes() == 50 * MIB
