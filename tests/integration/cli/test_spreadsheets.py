@@ -128,6 +128,8 @@ def test_dump_stops_at_value_that_no_cell_can_hold(user: User, users: Table) -> 
 def converted(path: Path, form: str, reading: str) -> bytes:
     """Open a CSV file in LibreOffice, and return it as saved in another format."""
     command = ["soffice", f"-env:UserInstallation={(path.parent / 'profile').as_uri()}"]
+    # Each start as root creates and removes a file in this cache, so concurrent starts can crash.
+    command += [f"-env:UNO_SHARED_PACKAGES_CACHE={(path.parent / 'cache').as_uri()}"]
     command += ["--headless", f"--infilter=CSV:{reading}", "--convert-to", form]
     subprocess.run([*command, "--outdir", path.parent / "saved", path], check=True)
     return (path.parent / "saved" / path.name).with_suffix(f".{form.split(':')[0]}").read_bytes()
