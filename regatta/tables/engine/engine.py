@@ -401,6 +401,13 @@ class Engine:
             applied.add_done_callback(lambda _: self.tables.recheck(group))
         return applied
 
+    def rewritable_bytes(self) -> int:
+        """Return the disk space for rewriting records, including half of the remaining reserve."""
+        admission = self._driver.admission
+        spare_bytes = admission.data_spare_bytes()
+        reserve_bytes = admission.disk_reserve.data.lent_bytes + min(spare_bytes, 0)
+        return max(spare_bytes, 0) + max(reserve_bytes, 0) // 2
+
     def setting_aside(self, next_bytes: int, total_bytes: int) -> AbstractContextManager[None]:
         """Keep disk space for entries that copy records; see `WriteAdmission.setting_aside`."""
         return self._driver.admission.setting_aside(next_bytes, total_bytes)
