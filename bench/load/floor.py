@@ -16,7 +16,8 @@ from types import ModuleType
 
 from bench.checkpoints import checkpointing
 from bench.load import pairs
-from regatta.storage._env import Environment, make_directory, sync_counts
+from regatta.base.files import make_directory
+from regatta.storage._env import Environment, sync_counts
 from testing.compiled import compiled
 
 WARM_UP_S = 0.5

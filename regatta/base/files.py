@@ -260,6 +260,21 @@ def sync_directory(path: Path) -> None:
         os.close(descriptor)
 
 
+def make_directory(path: Path) -> None:
+    """Create *path* and its parents if they are missing, durably."""
+    path = path.absolute()
+    made = not os.path.lexists(path)
+    if made:
+        make_directory(path.parent)
+        path.mkdir(mode=0o700, exist_ok=True)
+    try:
+        # Even if it existed: the process that created it may have been killed before the sync.
+        sync_directory(path.parent)
+    except PermissionError:
+        if made:
+            raise
+
+
 def exists(path: Path) -> bool:
     """Return whether a file exists, following links. Raises OSError if that is unknown.
 

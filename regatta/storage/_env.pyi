@@ -60,6 +60,8 @@ class Environment:
         """
     def hole_bytes(self) -> int:
         """Return the size of the free pages that take no disk space, since they were released."""
+    def take_growth_bytes(self) -> int:
+        """Return how much more disk space the pages take than at the last call; it may be less."""
     def release_free_pages(self, byte_count: int) -> int:
         """Return about *byte_count* bytes of free pages to the file system; return the amount.
 
@@ -87,6 +89,3 @@ class EnvironmentState(NamedTuple):
 
 def sync_counts() -> tuple[int, int]:
     """Return (number of syncs, nanoseconds spent in them) for this process's environments."""
-
-def make_directory(path: str | os.PathLike[str]) -> None:
-    """Create *path* and its parents if they are missing, durably."""

@@ -11,7 +11,7 @@ from regatta.base._scheduling import run_in_background
 from regatta.base.errors import ResourceExhausted, StartError
 from regatta.storage._env import READERS_FULL
 from regatta.storage._writer_thread import BatchWriter
-from regatta.storage.disk_reserve import restore_reserve
+from regatta.storage.page_release import PageRelease
 
 # Temporary errors, after which a checkpoint is retried: a full disk, and no free reader slot.
 transient_errnos = (errno.ENOSPC, errno.EDQUOT, READERS_FULL)
@@ -22,8 +22,7 @@ class Checkpointer:
 
     A checkpoint is made within limits.checkpoint_interval_s after a call of `ask`, or later after a
     costly one or if nobody waits for it. When `durable` has changed, the eventfd
-    *wake_descriptor* is written. Each checkpoint frees pages, so it is followed by their release if
-    the file system is nearly full.
+    *wake_descriptor* is written. Each checkpoint frees pages, so it is followed by a PageRelease.
     """
 
     def __init__(self, writer: BatchWriter, wake_descriptor: int) -> None:
@@ -36,7 +35,7 @@ class Checkpointer:
         self._is_awaited = False
         self._is_urgent = False
         self._is_closed = False
-        self._requested_bytes = 0
+        self._page_release = PageRelease(writer.environment)
 
     def ask(self, *, at_once: bool = False, is_awaited: bool = True) -> None:
         """Request a checkpoint of everything committed so far, after the interval or *at_once*."""
@@ -47,12 +46,6 @@ class Checkpointer:
             self._is_awaited |= is_awaited
             self._is_urgent |= at_once
             self._changed.notify()
-
-    def request_space(self, byte_count: int) -> None:
-        """Request a checkpoint after which the file system has *byte_count* above the reserve."""
-        with self._changed:
-            self._requested_bytes = max(self._requested_bytes, byte_count)
-        self.ask()
 
     def close(self) -> None:
         """Write a final checkpoint and stop the thread. The writer must have stopped already."""
@@ -72,14 +65,13 @@ class Checkpointer:
                     self._changed.wait(left_s)
                 self._is_asked = self._is_awaited = self._is_urgent = False
                 is_last = self._is_closed
-                requested_bytes, self._requested_bytes = self._requested_bytes, 0
             made_s, before_s = clock.monotonic(), time.thread_time()
             self._make()
             is_costly = time.thread_time() - before_s > limits.checkpoint_costly_s
             os.eventfd_write(self._wake_descriptor, 1)
             if not self.failure:
                 with suppress(OSError, MemoryError, ResourceExhausted, StartError):
-                    restore_reserve(self._writer.environment, requested_bytes)
+                    self._page_release.run()
 
     def _pause_s(self, was_costly: bool) -> float:
         """Return the time between the previous checkpoint and the requested one."""

@@ -5,12 +5,11 @@ free pages inside the file. Measuring it takes two system calls. The free pages 
 when the disk is nearly full.
 
 A large value needs contiguous pages, and extends the file if LMDB finds none, so it must fit into
-the file system. If that has less than the reserve free, free pages are therefore released to it.
+the file system. The module `page_release` then turns free pages into such space.
 """
 
 import mmap
-import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from regatta.base import clock, limits
@@ -25,9 +24,6 @@ page_bytes = mmap.PAGESIZE  # LMDB uses the same page size
 command_pages = 2
 # A larger proposal needs contiguous pages, which the free ones inside the file may not be.
 one_page_bytes_max = page_bytes // 2
-kept_share = 0.25  # of the reserve stays in the file as free pages, if there are that many
-release_margin_share = 0.25  # of the reserve is released in addition, so that it happens less often
-release_step_bytes = 4 * limits.MIB  # writers wait for one step
 
 
 class FreeSpace:
@@ -37,7 +33,6 @@ class FreeSpace:
         "_environment",
         "_lent_share",
         "free_bytes",
-        "has_surplus",
         "is_tight",
         "lent_bytes",
         "set_aside_bytes",
@@ -54,7 +49,6 @@ class FreeSpace:
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
         self.is_tight = False  # so little space is left that free pages are counted
         self.short = False  # this environment caused the last rejection
-        self.has_surplus = False  # it is tight, and has free pages to release
 
     @property
     def path(self) -> str:
@@ -69,9 +63,8 @@ class FreeSpace:
         self.spare_bytes = self.free_bytes - reserve_bytes
         self.lent_bytes = int(reserve_bytes * self._lent_share)
         self.is_tight = self.spare_bytes < plenty_bytes
-        page_space_bytes = reusable_bytes(self._environment) if self.is_tight else 0
-        self.spare_bytes += page_space_bytes
-        self.has_surplus = page_space_bytes > reserve_bytes * kept_share
+        if self.is_tight:
+            self.spare_bytes += reusable_bytes(self._environment)
 
     def has_space(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         """Return whether there is space for *cost_bytes* more."""
@@ -100,11 +93,7 @@ class FreeSpace:
 class DiskReserve:
     """Decides for each proposal whether both environments have space for it."""
 
-    def __init__(
-        self, log: Environment, data: Environment, request_space: Callable[[int], None]
-    ) -> None:
-        """*request_space* has `restore_reserve` called for both environments, with its argument."""
-        self._request_space = request_space
+    def __init__(self, log: Environment, data: Environment) -> None:
         # Delete entries take space in the log until it is compacted. The log may use only half of
         # its reserve, so that the data environment still has the pages it needs to apply them.
         self.log = FreeSpace(log, lent_share=0.5)
@@ -139,24 +128,14 @@ class DiskReserve:
         if fits:
             self.log.take(cost_bytes)
             self.data.take(cost_bytes)
-        else:
-            self._note_shortage(cost_bytes + cost_of(waiting_bytes, waiting_count))
         return fits
 
     def would_fit(self, command_bytes: int) -> bool:
         """Return whether there is space for a large proposal that adds data, without taking it."""
         cost_bytes, spaces = cost_of(command_bytes), (self.log, self.data)
-        fits = all(
+        return all(
             space.has_space(cost_bytes, is_indivisible=True, adds_data=True) for space in spaces
         )
-        if not fits:
-            self._note_shortage(cost_bytes)
-        return fits
-
-    def _note_shortage(self, cost_bytes: int) -> None:
-        """Request space for a rejected proposal from the free pages of either environment."""
-        if self.log.has_surplus or self.data.has_surplus:
-            self._request_space(cost_bytes + self.data.set_aside_bytes)
 
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.
@@ -182,26 +161,6 @@ class DiskReserve:
                 cost_bytes, is_indivisible=is_indivisible, adds_data=adds_data
             )
         return not (self.log.short or self.data.short)
-
-
-def restore_reserve(environment: Environment, extra_bytes: int) -> None:
-    """Release free pages until the file system has the reserve and *extra_bytes* free.
-
-    Some free pages stay in the file for deletes, where other programs cannot take them.
-    """
-    usage = shutil.disk_usage(environment.path)
-    reserve_bytes = reserve_of(usage.total)
-    missing_bytes = reserve_bytes + extra_bytes - usage.free
-    if missing_bytes <= 0:
-        return
-    left_bytes = min(
-        missing_bytes + int(reserve_bytes * release_margin_share),
-        reusable_bytes(environment) - int(reserve_bytes * kept_share),
-    )
-    while left_bytes > 0 and (
-        released_bytes := environment.release_free_pages(min(left_bytes, release_step_bytes))
-    ):
-        left_bytes -= released_bytes
 
 
 def reserve_of(disk_bytes: int) -> int:

@@ -14,11 +14,12 @@ from regatta.base.files import (
     check_files,
     check_parents,
     exists,
+    make_directory,
     open_own,
     warn_if_network_disk,
 )
 from regatta.raft._message import HardState
-from regatta.storage._env import Environment, make_directory
+from regatta.storage._env import Environment
 from regatta.storage._logical_sizes import measure_tables
 from regatta.storage._migration import update_catalogue
 from regatta.storage._raftlog import GroupState, RaftLog

@@ -58,11 +58,6 @@ class StorageThreads:
         if self.machine.wants_checkpoint:
             self.checkpointer.ask(at_once=True)
 
-    def request_space(self, byte_count: int) -> None:
-        """Have free pages released, until the file systems have *byte_count* above the reserve."""
-        self.log_checkpointer.request_space(byte_count)
-        self.checkpointer.request_space(byte_count)
-
     # For metrics and status. Thread-safe.
 
     @property

@@ -9,6 +9,7 @@ from libc.stdint cimport int64_t, uint8_t, uint64_t
 from regatta.base.measure._histogram cimport Histogram
 from regatta.base.wire._buffer cimport Buffer
 from regatta.storage._damage cimport Damage
+from regatta.storage._holes cimport Holes
 from regatta.storage._lmdb_h cimport (
     MDB_cursor, MDB_cursor_op, MDB_dbi, MDB_env, MDB_envinfo, MDB_path, MDB_stat, MDB_txn, MDB_val,
 )
@@ -44,9 +45,8 @@ cdef class Environment:
     # Disk space to reserve after the last page of the file, and the offset up to which it is
     # reserved.
     cdef int64_t reserve_ahead_bytes, reserved_end
-    # An upper bound for the size of the file's holes, and the page at which the next one is punched.
-    cdef int64_t hole_bytes_max
-    cdef size_t next_hole_page
+    cdef Holes holes
+    cdef int64_t counted_bytes  # `_backed_bytes` at the last call of `take_growth_bytes`
     cdef object checkpoints     # a CheckpointFile, or None if each commit is synced
     cdef MDB_txn *pin           # read transaction that protects the newest checkpoint's pages
     cdef MDB_txn *doubtful_pin  # like pin, for a checkpoint whose sync has failed
@@ -65,12 +65,16 @@ cdef class Environment:
     cdef void _write_out(self) noexcept nogil
     cdef void _reserve_space(self) noexcept nogil
     cdef int64_t _file_bytes(self) noexcept nogil
+    cdef int64_t _hole_bytes(self) noexcept nogil
+    cdef int64_t _backed_bytes(self) noexcept nogil
     cdef int64_t _release(self, int64_t byte_count, bint includes_end) noexcept nogil
 
     # Release free pages if a write has failed with *code* for lack of space, and return whether to
     # retry it at once. Each call releases twice as much, until no page is left. *step_bytes* holds
     # that state, and starts as `reserve_ahead_bytes`. The caller has no write transaction.
-    cdef bint make_space(self, int code, int64_t *step_bytes) noexcept nogil
+    # Another program may take what is released. So unless it *is_last_resort*, a file without
+    # holes only gets some if it has filled the disk itself.
+    cdef bint make_space(self, int code, int64_t *step_bytes, bint is_last_resort) noexcept nogil
 
     # The approximate number of bytes that the next checkpoint has to write. For any thread.
     cdef size_t fresh_bytes(self) noexcept nogil

@@ -4,21 +4,20 @@ import os
 import shutil
 import resource
 import signal
-from pathlib import Path
 
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.object cimport PyObject
 from libc.errno cimport EDQUOT, EINVAL, EIO, ENOMEM, ENOSPC, errno
 from libc.string cimport memcpy
-from posix.unistd cimport fdatasync, ftruncate, pread
+from posix.unistd cimport fdatasync, pread
 
 from regatta.base.measure._histogram cimport Histogram, now_ns
 from regatta.base.wire._buffer cimport buffer_free
 from regatta.storage._damage cimport Damage
 from regatta.storage._free_list cimport count_free_pages, next_free_record
 from regatta.storage._holes cimport (
-    FALLOC_FL_KEEP_SIZE, allocated_bytes, fallocate, file_size, measure_holes, punch_free_pages,
+    FALLOC_FL_KEEP_SIZE, allocated_bytes, fallocate, file_size, holes_of, punch_free_pages, release_end,
 )
 from regatta.storage._lmdb_h cimport *
 from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
@@ -201,10 +200,11 @@ cdef class Environment:
             if checkpointed:
                 self.reserve_ahead_bytes = min(limits.file_reserve_ahead_bytes,
                                                self.disk_bytes()[1] // 32)
-                self.hole_bytes_max = measure_holes(self.descriptor, self._file_bytes())
+                self.holes = holes_of(self.descriptor, self._file_bytes())
+                self.take_growth_bytes()
                 self._begin_at_checkpoint()
                 # The commits of a startup are not retried, and may reuse pages that are holes.
-                if self.hole_bytes_max and self.disk_bytes()[0] < self.reserve_ahead_bytes:
+                if self.holes.bytes_max and self.disk_bytes()[0] < self.reserve_ahead_bytes:
                     self._release(self.reserve_ahead_bytes, True)
         except BaseException:
             self.close()
@@ -272,7 +272,7 @@ cdef class Environment:
         raise_unless_done(stats.failure)
         with nogil:
             code = self._pin(&pinned, meta)
-            while self.make_space(code, &step_bytes):
+            while self.make_space(code, &step_bytes, False):
                 code = self._pin(&pinned, meta)
             if code == 0:
                 self._write_out()
@@ -389,7 +389,8 @@ cdef class Environment:
         try:
             with open(os.path.join(self.path, "lock.mdb"), "ab", opener=open_own) as file:
                 os.chmod(file.fileno(), 0o600)
-                os.posix_fallocate(file.fileno(), 0, LOCK_FILE_BYTES)
+                if allocated_bytes(file.fileno()) < LOCK_FILE_BYTES:    # a full XFS would refuse
+                    os.posix_fallocate(file.fileno(), 0, LOCK_FILE_BYTES)
         except OSError as error:
             raise StartError(f"cannot open {self.path}: {error.strerror}", OPEN_REMEDY) from None
 
@@ -418,9 +419,12 @@ cdef class Environment:
         mdb_env_stat(self.env, &stat)
         return <int64_t>((info.me_last_pgno + 1) * stat.ms_psize)
 
-    cdef bint make_space(self, int code, int64_t *step_bytes) noexcept nogil:
+    cdef bint make_space(self, int code, int64_t *step_bytes, bint is_last_resort) noexcept nogil:
         cdef int64_t wanted_bytes = step_bytes[0]
         if wanted_bytes == 0 or (code != ENOSPC and code != EDQUOT):
+            return False
+        if not (is_last_resort or self.holes.bytes_max
+                or self._backed_bytes() - self.counted_bytes > self.reserve_ahead_bytes):
             return False
         cdef int64_t released_bytes = self._release(wanted_bytes, True)
         step_bytes[0] = 2 * wanted_bytes if released_bytes >= wanted_bytes else 0
@@ -439,16 +443,12 @@ cdef class Environment:
     cdef int64_t _release(self, int64_t byte_count, bint includes_end) noexcept nogil:
         """Release free pages; with *includes_end*, also the space past the end if they are too few."""
         cdef MDB_txn *writer = NULL
-        if txn_begin(self.env, NULL, 0, &writer) != 0:
+        if not self.holes.is_supported or txn_begin(self.env, NULL, 0, &writer) != 0:
             return 0
         cdef int64_t before_bytes = allocated_bytes(self.descriptor)
-        cdef int64_t punched_bytes = punch_free_pages(writer, self.descriptor, &self.next_hole_page,
-                                                      byte_count)
-        self.hole_bytes_max += punched_bytes
-        # LMDB fills holes before it extends the file, so the space past the end may be out of reach.
-        if includes_end and punched_bytes < byte_count and self.hole_bytes_max:
-            if ftruncate(self.descriptor, min(file_size(self.descriptor), self._file_bytes())) == 0:
-                self.reserved_end = 0
+        if (punch_free_pages(&self.holes, writer, byte_count) < byte_count and includes_end
+                and release_end(&self.holes, self._file_bytes())):
+            self.reserved_end = 0
         cdef int64_t released_bytes = before_bytes - allocated_bytes(self.descriptor)
         mdb_txn_abort(writer)
         return max(released_bytes, 0)
@@ -711,11 +711,21 @@ cdef class Environment:
 
     def hole_bytes(self):
         """Return the size of the free pages that take no disk space, since they were released."""
-        if self.hole_bytes_max == 0:
-            return 0
-        # The bound matters on a file system that compresses, where any file takes less than its size.
+        return self._hole_bytes()
+
+    cdef int64_t _hole_bytes(self) noexcept nogil:
         cdef int64_t end = max(self._file_bytes(), self.reserved_end)
-        return min(max(end - allocated_bytes(self.descriptor), 0), self.hole_bytes_max)
+        return self.holes.bytes_max and min(max(end - allocated_bytes(self.descriptor), 0),
+                                            self.holes.bytes_max)
+
+    cdef int64_t _backed_bytes(self) noexcept nogil:
+        """Return the disk space that the file's pages take, including those of a failed commit."""
+        return max(self._file_bytes(), file_size(self.descriptor)) - self._hole_bytes()
+
+    def take_growth_bytes(self):
+        """Return how much more disk space the pages take than at the last call; it may be less."""
+        before_bytes, self.counted_bytes = self.counted_bytes, self._backed_bytes()
+        return self.counted_bytes - before_bytes
 
     def disk_bytes(self):
         """Return (bytes by which the file can still grow, size of its file system)."""
@@ -788,21 +798,6 @@ def make_environment(path):
     os.rename(os.path.join(made.path, "data.mdb"), os.path.join(path, "data.mdb"))
     sync_directory(path)
     shutil.rmtree(made.path)
-
-
-def make_directory(path):
-    """Create *path* and its parents if they are missing, durably."""
-    path = Path(path).absolute()
-    made = not os.path.lexists(path)
-    if made:
-        make_directory(path.parent)
-        path.mkdir(mode=0o700, exist_ok=True)
-    try:
-        # Even if it existed: the process that created it may have been killed before the sync.
-        sync_directory(path.parent)
-    except PermissionError:
-        if made:
-            raise
 
 
 cdef object raise_unless_done(int code):

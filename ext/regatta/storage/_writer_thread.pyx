@@ -32,6 +32,9 @@ cdef enum:
     VERDICT_SHRINK = 2          # retry with half the items; a single item is rejected
     VERDICT_UNDO = 3            # retry; write_item rejects the item
 
+cdef enum:
+    WAITS_BEFORE_RELEASE = 5    # a checkpoint, or a retry without history, may end a stall first
+
 cdef size_t commit_batch_bytes_max = limits.commit_batch_bytes_max
 cdef int64_t batch_ns_light = int(limits.commit_batch_fill_s_light * 1e9)
 
@@ -225,13 +228,15 @@ cdef class BatchWriter:
         cdef size_t tried
         cdef int64_t begun_ns = now_ns()    # includes failed attempts, but no waits
         cdef int64_t release_bytes = self.environment.reserve_ahead_bytes
+        cdef size_t wait_count = 0
         while True:
             code = self._try_batch(limit, &tried)
             if code == 0:
                 break
             self.after_abort()
             verdict = self._verdict(code)
-            if verdict == VERDICT_WAIT and self.environment.make_space(code, &release_bytes):
+            if verdict == VERDICT_WAIT and self.environment.make_space(
+                    code, &release_bytes, wait_count >= WAITS_BEFORE_RELEASE):
                 limit = limit or self.picked_count
                 continue
             if verdict == VERDICT_FINAL or (verdict == VERDICT_WAIT and self.closed):
@@ -248,6 +253,7 @@ cdef class BatchWriter:
                 store_release_int(&self.stalled_code, code)
                 self._wake()
                 usleep(RETRY_WAIT_US)
+                wait_count += 1
                 begun_ns, release_bytes = now_ns(), self.environment.reserve_ahead_bytes
         code = self.after_commit() if self.environment.is_in_place() else FILE_GONE
         if code != 0:

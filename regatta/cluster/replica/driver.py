@@ -122,8 +122,7 @@ class Driver:
         self.clock = ClusterClock()
         self.cluster_time = ClusterTime(self.clock)
         self.on_applied: Callable[[], object] | None = None  # called after batches of entries
-        disk_reserve = DiskReserve(stores.log, stores.data, self.storage.request_space)
-        self.admission = WriteAdmission(self.backlog, disk_reserve)
+        self.admission = WriteAdmission(self.backlog, DiskReserve(stores.log, stores.data))
         self.renewals = RenewalBatcher(self.schedule_with_deadlines)
         self._wake = self.storage.wake
         self._log = stores.log

@@ -2,6 +2,7 @@
 
 import random
 import shutil
+import time
 
 import pytest
 
@@ -9,7 +10,7 @@ from regatta.base.limits import MIB
 from regatta_client import ResourceExhausted
 from testing.nodes import make_nodes, running
 from testing.waiting import wait_until
-from tests.faults.disk.faults import connect, fill, free_bytes, run
+from tests.faults.disk.faults import connect, fill, free_bytes, leave_free, run
 from tests.integration.daemon.scrape import scrape
 
 pytestmark = pytest.mark.long
@@ -126,6 +127,44 @@ def test_node_with_holes_starts_and_deletes_after_other_files_fill_the_disk(node
         assert contents(client.table("large")) == large
         client.table("small").delete_range(prefix="1/")
         put_until_accepted(client.table("large"), "again", large_value(0))
+
+
+def test_other_files_do_not_get_the_free_pages(node):
+    with connect(node) as client:
+        scatter(client, node.disk)
+        table = client.table("small")
+        wait_until(lambda: available_bytes(node) > 45 * MIB)
+        filler = fill(node.disk)
+        filler_bytes = filler.stat().st_size
+        for number in range(20):
+            with pytest.raises(ResourceExhausted):
+                table.put("large", large_value(number))
+            table.delete_range(prefix=f"1/{number:04}")
+            put_until_accepted(table, "other", "1")
+            time.sleep(0.05)
+            fill(node.disk)
+    assert filler.stat().st_size < filler_bytes + MIB
+    node.kill_9()
+    node.start()
+    assert not node.has_logged("writes are stalled")
+
+
+def test_touch_is_rejected_if_its_records_do_not_fit(node):
+    with connect(node) as client:
+        table = client.table("large")
+        large = write_large(table, 100 * MIB)
+        with pytest.raises(ResourceExhausted, match="touch a smaller range"):
+            table.touch_range(ttl_s=3600, add_ttl=True, everything=True)
+        table.touch_range(ttl_s=3600, add_ttl=True, end="large/0050")
+        assert contents(table) == large
+
+
+def test_small_range_is_renewed_when_most_of_the_reserve_is_used(node):
+    with connect(node) as client:
+        table = client.table("sessions")
+        table.put("key", "value", ttl_s=3600)
+        leave_free(node.disk, 2 * MIB)
+        assert table.touch_range(ttl_s=7200, everything=True) == 1
 
 
 def test_replica_on_a_smaller_disk_applies_large_values(tmp_path, small_disk):

@@ -61,6 +61,13 @@ def test_lock_file_is_only_replaced_if_it_is_still_in_use(path: Path, tmp_path: 
     assert not kept.samefile(path / "lock.mdb")
 
 
+def test_kept_lock_file_is_not_allocated_again(path: Path, monkeypatch) -> None:
+    """A full XFS rejects that, although the file needs no more space."""
+    assert pairs_in(path) == {}
+    monkeypatch.delattr(os, "posix_fallocate")
+    assert pairs_in(path) == {}
+
+
 def test_checkpoint_pages_are_not_reused_before_next_checkpoint(path: Path, tmp_path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)

@@ -9,6 +9,7 @@ import pytest
 
 from regatta.base import limits
 from regatta.storage import StateMachine
+from regatta.storage._env import Environment
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.unit.storage.storage import Applier, checkpointing, put, running
 
@@ -80,7 +81,7 @@ def test_no_checkpoint_is_written_without_request(tmp_path: Path) -> None:
 
 def writer_with(checkpoint, path):
     """Return a writer whose checkpoints are calls of *checkpoint*."""
-    return SimpleNamespace(checkpoint=checkpoint, environment=SimpleNamespace(path=path))
+    return SimpleNamespace(checkpoint=checkpoint, environment=Environment(path))
 
 
 @pytest.mark.long

@@ -18,14 +18,14 @@ DISK_BYTES, RESERVE_BYTES = 1000 * MIB, 50 * MIB
 def disk(monkeypatch):
     monkeypatch.setattr(disk_reserve, "measure_interval_s", 0)
     monkeypatch.setattr(disk_reserve, "tight_interval_s", 0)
-    disk = SimpleNamespace(path="disk", free_bytes=0, requests=[], hole_bytes=lambda: 0)
+    disk = SimpleNamespace(path="disk", free_bytes=0, hole_bytes=lambda: 0)
     disk.disk_bytes = lambda: (disk.free_bytes, DISK_BYTES)
     disk.free_page_count = lambda: (RESERVE_BYTES + 40 * MIB) // page_bytes
     return disk
 
 
 def test_node_lacks_space_until_the_rejected_write_would_fit(disk):
-    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
     with pytest.raises(ResourceExhausted):
         admission.take(Backlog(), MIB, 0, adds_data=True)
     admission.take(Backlog(), 100, 0, adds_data=True)
@@ -37,7 +37,7 @@ def test_node_lacks_space_until_the_rejected_write_would_fit(disk):
 
 
 def test_concurrent_copies_share_the_space(disk):
-    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
     with (
         admission.setting_aside(30 * MIB, 30 * MIB),
         pytest.raises(ResourceExhausted, match="at least 21 MiB more"),
@@ -50,24 +50,17 @@ def test_concurrent_copies_share_the_space(disk):
         pass
 
 
-def test_rejected_write_requests_the_release_of_free_pages(disk):
-    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
+def test_released_pages_are_not_space(disk):
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
     admission.take(Backlog(), 100, 0, adds_data=True)
-    assert not disk.requests
-    with pytest.raises(ResourceExhausted):
-        admission.take(Backlog(), MIB, 0, adds_data=True)
-    assert 2 * MIB < max(disk.requests) < 3 * MIB
-
-    disk.requests.clear()
-    disk.hole_bytes = lambda: RESERVE_BYTES + 30 * MIB
+    disk.hole_bytes = lambda: 40 * MIB
     with pytest.raises(ResourceExhausted):
         admission.take(Backlog(), 100, 0, adds_data=True)
-    assert not disk.requests
 
 
 def test_copy_sees_space_that_was_just_freed(disk, monkeypatch):
     monkeypatch.setattr(disk_reserve, "tight_interval_s", 60)
-    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk, disk.requests.append))
+    admission = WriteAdmission(Backlog(), DiskReserve(disk, disk))
     assert admission.data_spare_bytes() == 40 * MIB
     disk.free_bytes = 10 * MIB
     assert admission.data_spare_bytes() == 50 * MIB

@@ -483,8 +483,7 @@ def test_disk_reservation_includes_pending_writes(
             return super().reserve(*sizes, adds_data=adds_data)
 
     stores = node.engine.tables._stores
-    reserve = Asked(stores.log, stores.data, node.driver.storage.request_space)
-    monkeypatch.setattr(node.driver.admission, "disk_reserve", reserve)
+    monkeypatch.setattr(node.driver.admission, "disk_reserve", Asked(stores.log, stores.data))
     large = PutRequest(table=NATIVE, key=b"k", value=b"v" * limits.MIB)
     with peer(node.handler) as made:
         for _ in range(3):
