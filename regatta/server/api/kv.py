@@ -55,7 +55,7 @@ from regatta.tables.engine import (
     delete_response,
     txn_response,
 )
-from regatta.tables.engine.touch_space import check_touch_space
+from regatta.tables.engine.touch_steps import step_key_count
 
 SingleRequest = PutRequest | DeleteRangeRequest | TouchRequest | IncrementRequest
 OWN_REVISION = 2**64 - 1  # as a change_id, which never counts as later than its command
@@ -174,7 +174,8 @@ class KV:
         if request.range_end and request.add_ttl_ms:
             request.change_id = request.change_id or OWN_REVISION
         write = self._checked(request)
-        await check_touch_space(self._engine, context.client, request)
+        if request.range_end:
+            write.limit_step(await step_key_count(self._engine, context.client, request))
         try:
             group, applied = await self._write(request, write, context)
         except NotFound:
@@ -225,9 +226,9 @@ class KV:
         """Propose the write for the rest of a range; *done* describes the completed part."""
         request.change_id = min(request.change_id, previous.revision)
         write, author = self._checked(request), context.author(request)
+        if isinstance(request, TouchRequest):
+            write.limit_step(await step_key_count(self._engine, context.client, request))
         try:
-            if isinstance(request, TouchRequest):
-                await check_touch_space(self._engine, context.client, request)
             return await self._engine.propose(
                 group, self._command(write), adds_data=write.adds_ttl, author=author
             )

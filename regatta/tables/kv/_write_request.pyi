@@ -20,6 +20,8 @@ class SingleWrite:
         """Whether it deletes all keys of its table without returning them."""
     def check(self) -> None:
         """Validate the request. Raises InvalidArgument or FailedPrecondition."""
+    def limit_step(self, pairs_max: int) -> None:
+        """Make the command for a range end after that many keys."""
     def command(self, time_ms: int) -> bytes:
         """Return the Command for the log. For a range, the command performs one step.
 

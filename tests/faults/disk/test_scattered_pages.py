@@ -149,13 +149,14 @@ def test_other_files_do_not_get_the_free_pages(node):
     assert not node.has_logged("writes are stalled")
 
 
-def test_touch_is_rejected_if_its_records_do_not_fit(node):
+def test_range_that_exceeds_the_free_space_is_renewed(node):
     with connect(node) as client:
         table = client.table("large")
-        large = write_large(table, 100 * MIB)
-        with pytest.raises(ResourceExhausted, match="touch a smaller range"):
-            table.touch_range(ttl_s=3600, add_ttl=True, everything=True)
-        table.touch_range(ttl_s=3600, add_ttl=True, end="large/0050")
+        large = {b"%04d" % number: large_value(number) for number in range(500)}
+        for key, value in large.items():
+            table.put(key, value, ttl_s=3600)
+        assert available_bytes(node) < len(large) * LARGE_BYTES
+        assert table.touch_range(ttl_s=7200, everything=True) == len(large)
         assert contents(table) == large
 
 

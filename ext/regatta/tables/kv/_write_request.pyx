@@ -451,6 +451,9 @@ cdef class SingleWrite:
         if fault != SOUND:
             raise error_of(fault, value)
 
+    def limit_step(self, uint64_t pairs_max):
+        self.write.pairs_max = pairs_max
+
     def command(self, uint64_t time_ms):
         self.write.time_ms = time_ms
         return encode_command(&self.write)

@@ -11,6 +11,7 @@ from regatta.pb.regatta_pb2 import PutRequest, TouchRequest
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import KV
 from regatta.storage._expiry_reader import due_keys
+from regatta.tables.engine import Engine
 from testing.waiting import TIMEOUT_S
 from tests.unit.cluster.replica.nodes import TABLE, engine_in
 
@@ -38,5 +39,24 @@ def test_large_range_is_renewed_in_steps(tmp_path: Path, monkeypatch: pytest.Mon
                 first = due_keys(snapshot, found.table_id, 2**62, 2 * PAIRS, 2**20)
             assert len(first) == PAIRS
             assert all(deadline_ms > soon_ms for deadline_ms, _ in first)
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(("value_bytes", "entry_count"), [(10, 1), (25_000, 15), (100_000, 30)])
+def test_steps_are_shorter_on_a_full_disk(tmp_path, monkeypatch, value_bytes, entry_count):
+    monkeypatch.setattr(Engine, "rewritable_bytes", lambda _: 0)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            kv, context = KV(engine), Context([], "", None)
+            for number in range(PAIRS):
+                key, value = b"%02d" % number, bytes(value_bytes)
+                await kv.put(PutRequest(table=TABLE, key=key, value=value, ttl_ms=60_000), context)
+            replica = await engine.tables.for_write(TABLE)
+            before = replica.done
+            request = TouchRequest(table=TABLE, key=b"\0", range_end=b"\0", ttl_ms=TTL_MS)
+            assert (await kv.touch(request, context)).touched == PAIRS
+            assert replica.done - before == entry_count
 
     asyncio.run(run())
