@@ -29,7 +29,8 @@ class PageRelease:
         self._environment = environment
         # The growth still to make up for. A file with holes may have had some before the startup.
         self._owed_bytes = limits.disk_reserve_bytes_max if environment.hole_bytes() else 0
-        self._had_free_pages = False  # more than the reserve, at the last run
+        # Whether it had more free pages than the reserve at the last run; None if not counted.
+        self._had_free_pages: bool | None = None
 
     def run(self) -> None:
         """Release what is due."""
@@ -38,14 +39,16 @@ class PageRelease:
         reserve_bytes = reserve_of(usage.total)
         missing_bytes = int(reserve_bytes * high_share) - usage.free
         if missing_bytes <= 0:
-            self._owed_bytes, self._had_free_pages = 0, False
+            self._owed_bytes, self._had_free_pages = 0, None
             return
         page_bytes = reusable_bytes(self._environment)
         has_holes = self._environment.hole_bytes() > 0
         urgent_bytes = max(int(reserve_bytes * low_share) - usage.free, 0)
-        if not (has_holes or self._had_free_pages):
+        has_free_pages = page_bytes > reserve_bytes
+        had_free_pages = has_free_pages if self._had_free_pages is None else self._had_free_pages
+        if not (has_holes or had_free_pages):
             growth_bytes = min(growth_bytes, urgent_bytes)
-        self._had_free_pages = page_bytes > reserve_bytes
+        self._had_free_pages = has_free_pages
         self._owed_bytes = min(max(self._owed_bytes + growth_bytes, 0), missing_bytes)
         if not has_holes and self._owed_bytes < reserve_bytes * first_share:
             return

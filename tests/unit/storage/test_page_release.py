@@ -49,6 +49,7 @@ class File:
     ("free_mib", "page_mib", "growth_mib", "released_mib"),
     [
         (200, 300, 50, 0),  # there is space
+        (100, 300, 85, 65),  # between two runs
         (70, 300, 5, 0),
         (50, 300, 20, 20),
         (0, 300, 0, 0),  # other files have filled the disk
