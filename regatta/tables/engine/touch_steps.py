@@ -18,11 +18,13 @@ keys_per_read = 128
 # Of the space, for one step. Pages may be half empty or split, and the expiry index changes too.
 step_share = 1 / 8
 step_bytes_min = 64 * limits.KIB
+step_bytes_max = int(limits.disk_reserve_bytes_max * step_share)  # other replicas may have no more
 
 
 async def step_key_count(engine: Engine, client: Hashable, request: TouchRequest) -> int:
     """Return how many keys the next entry for the valid range of *request* may visit."""
-    bytes_max = max(int(engine.rewritable_bytes() * step_share), step_bytes_min)
+    share_bytes = int(engine.rewritable_bytes() * step_share)
+    bytes_max = min(max(share_bytes, step_bytes_min), step_bytes_max)
     with suppress(RegattaError):  # a touch must not fail for want of a reader
         with engine.snapshot() as snapshot:
             table = snapshot.find(request.table)

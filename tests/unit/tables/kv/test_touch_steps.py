@@ -11,7 +11,7 @@ from regatta.pb.regatta_pb2 import PutRequest, TouchRequest
 from regatta.server.api.call_context import Context
 from regatta.server.api.kv import KV
 from regatta.storage._expiry_reader import due_keys
-from regatta.tables.engine import Engine
+from regatta.tables.engine import Engine, touch_steps
 from testing.waiting import TIMEOUT_S
 from tests.unit.cluster.replica.nodes import TABLE, engine_in
 
@@ -43,9 +43,12 @@ def test_large_range_is_renewed_in_steps(tmp_path: Path, monkeypatch: pytest.Mon
     asyncio.run(run())
 
 
+@pytest.mark.parametrize("space_bytes", [0, 1 << 40])
 @pytest.mark.parametrize(("value_bytes", "entry_count"), [(10, 1), (25_000, 15), (100_000, 30)])
-def test_steps_are_shorter_on_a_full_disk(tmp_path, monkeypatch, value_bytes, entry_count):
-    monkeypatch.setattr(Engine, "rewritable_bytes", lambda _: 0)
+def test_steps_are_limited_by_size(tmp_path, monkeypatch, space_bytes, value_bytes, entry_count):
+    monkeypatch.setattr(Engine, "rewritable_bytes", lambda _: space_bytes)
+    if space_bytes:
+        monkeypatch.setattr(touch_steps, "step_bytes_max", touch_steps.step_bytes_min)
 
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
