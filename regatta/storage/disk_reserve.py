@@ -68,10 +68,8 @@ class FreeSpace:
 
     def has_space(self, cost_bytes: int, *, is_indivisible: bool, adds_data: bool) -> bool:
         """Return whether there is space for *cost_bytes* more."""
-        needed_bytes = cost_bytes if adds_data else cost_bytes - self.lent_bytes
-        return self.spare_bytes >= needed_bytes and (
-            not is_indivisible or self.free_bytes >= cost_bytes
-        )
+        spare_bytes = self.spare_bytes if adds_data else self.spare_bytes + self.lent_bytes
+        return spare_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not is_indivisible)
 
     def take(self, cost_bytes: int) -> None:
         """Subtract *cost_bytes*, which a proposal takes."""

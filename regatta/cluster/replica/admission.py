@@ -126,7 +126,7 @@ class WriteAdmission:
         elif self.is_full and not full:
             logger.warning("disk space is available: this node can lead tables again")
         self.is_full = bool(full)
-        if self._rejected_bytes and self.disk_reserve.would_fit(self._rejected_bytes):
+        if self.disk_reserve.would_fit(self._rejected_bytes):
             self._rejected_bytes = 0
         if self.is_short and self.can_grow and not full:
             self._take_writes_again()  # do not wait for a write to discover the free space
